@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.kit.linux.tree_usage import MeasuredTree, measure_tree
 from minik8s.node.runtime.engines.pipes import PipeReader
-from minik8s.node.runtime.engines.writable_layer import directory_usage
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
@@ -184,7 +184,7 @@ def test_container_with_a_deep_tree_is_measured_and_removed(tmp_path):
             home = tmp_path / "containers" / container
             make_deep_tree(home / "rootfs/deep", 2500)
             try:
-                assert directory_usage(home / "rootfs/deep").inodes == 2501
+                assert measure_tree(MeasuredTree(home / "rootfs/deep")).inodes == 2501
             finally:
                 await pod.remove(container)
             assert not home.exists()

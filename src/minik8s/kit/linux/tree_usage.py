@@ -1,4 +1,4 @@
-"""Lists the files of a tree that a pod has written, and may still be changing, in order to measure it.
+"""Lists and measures the files of a tree that a pod has written, and may still be changing.
 
 Such a tree can be deeper than Python's stack and than the longest path. So the walk keeps one directory open, and names
 each entry relative to it, as file_trees.py does for deletion. Unlike tree_walk.py, it opens no file and never fails.
@@ -6,12 +6,35 @@ each entry relative to it, as file_trees.py does for deletion. Unlike tree_walk.
 
 import os
 import stat
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 _DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+_BLOCK_BYTES = 512  # the unit of st_blocks on every file system
+
+OnSkipped = Callable[[OSError], None]
+"""Is called with the reason for each file or directory that cannot be read."""
+
+
+@dataclass(frozen=True)
+class DiskUsage:
+    """The size of some files on the disk, and their number."""
+
+    size_bytes: int = 0
+    inodes: int = 0
+
+    def __add__(self, other: DiskUsage) -> DiskUsage:
+        return DiskUsage(self.size_bytes + other.size_bytes, self.inodes + other.inodes)
+
+
+class MeasuredTree(NamedTuple):
+    """The files below a directory that have changed after a time; by default all."""
+
+    root: Path
+    changed_after_ns: int = -1
 
 
 class FileStatus(NamedTuple):
@@ -28,7 +51,14 @@ class _OpenLevel(NamedTuple):
     subdirectories: list[str]
 
 
-def stat_tree(root: Path) -> Iterator[FileStatus]:
+def measure_tree(tree: MeasuredTree, on_skipped: OnSkipped = lambda error: None) -> DiskUsage:
+    """Returns the disk usage of what `stat_tree` finds. A file with several names counts once. Blocks."""
+    files = (entry.status for entry in stat_tree(tree.root, on_skipped))
+    blocks = {(file.st_dev, file.st_ino): file.st_blocks for file in files if file.st_ctime_ns > tree.changed_after_ns}
+    return DiskUsage(sum(blocks.values()) * _BLOCK_BYTES, len(blocks))
+
+
+def stat_tree(root: Path, on_skipped: OnSkipped = lambda error: None) -> Iterator[FileStatus]:
     """Yields everything below a directory, except other file systems that are mounted there. Blocks.
 
     It follows no link below `root`, and skips what is deleted meanwhile or cannot be read. It ends early if a directory
@@ -36,10 +66,11 @@ def stat_tree(root: Path) -> Iterator[FileStatus]:
     """
     try:
         current = os.open(root, _DIRECTORY_FLAGS)
-    except OSError:
+    except OSError as error:
+        on_skipped(error)
         return
     try:
-        top_level = yield from _list_directory(current)
+        top_level = yield from _list_directory(current, on_skipped)
         levels = [top_level]
         while levels[-1].subdirectories or len(levels) > 1:
             if not levels[-1].subdirectories:
@@ -50,11 +81,11 @@ def stat_tree(root: Path) -> Iterator[FileStatus]:
                     return
                 continue
 
-            child = _open_child(levels[-1].subdirectories.pop(), current)
+            child = _open_child(levels[-1].subdirectories.pop(), current, on_skipped)
             if child is None:
                 continue
             try:
-                level = yield from _list_directory(child)
+                level = yield from _list_directory(child, on_skipped)
                 if level.subdirectories:  # Only then is there a reason to go down.
                     levels.append(level)
                     current = _switch_descriptor(current, os.dup(child))
@@ -66,14 +97,15 @@ def stat_tree(root: Path) -> Iterator[FileStatus]:
         os.close(current)
 
 
-def _list_directory(descriptor: int) -> Generator[FileStatus, None, _OpenLevel]:
+def _list_directory(descriptor: int, on_skipped: OnSkipped) -> Generator[FileStatus, None, _OpenLevel]:
     """Yields the entries of a directory, and then returns its level."""
     level = _OpenLevel(os.fstat(descriptor), [])
     with suppress(OSError), os.scandir(descriptor) as entries:
         for entry in entries:
             try:
                 status = entry.stat(follow_symlinks=False)
-            except OSError:
+            except OSError as error:
+                on_skipped(error)
                 continue
             if stat.S_ISDIR(status.st_mode):
                 if status.st_dev != level.status.st_dev:
@@ -83,10 +115,11 @@ def _list_directory(descriptor: int) -> Generator[FileStatus, None, _OpenLevel]:
     return level
 
 
-def _open_child(name: str, parent: int) -> int | None:
+def _open_child(name: str, parent: int, on_skipped: OnSkipped) -> int | None:
     try:
         return os.open(name, _DIRECTORY_FLAGS | os.O_NOFOLLOW, dir_fd=parent)
-    except OSError:
+    except OSError as error:
+        on_skipped(error)
         return None
 
 

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from minik8s.api.unobserved_exits import HOST_RESTARTED
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
+from minik8s.kit.linux.tree_usage import DiskUsage
 from minik8s.kit.process.error_text import describe_error
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -31,7 +32,6 @@ from minik8s.node.runtime.engines.engine import (
 )
 from minik8s.node.runtime.engines.exec_command import CommandResult, ExecSpec, RunningCommand
 from minik8s.node.runtime.engines.pipes import PipeWriter
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
 from minik8s.node.runtime.logs import FULL_BYTES, LineSplitter, LogFile
 from minik8s.node.runtime.pause_file import between_pauses, wait_until_resumed

@@ -10,6 +10,7 @@ from functools import reduce
 from itertools import chain
 from operator import add
 
+from minik8s.kit.rootless.usage_of_other_users import measure_trees_of_any_owner
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.container import Container
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage, Engine
@@ -74,8 +75,10 @@ class RuntimeStatsCollector:
         return 0 <= age_ns < PERIOD_S * 1e9
 
     def _measure_layers(self, containers: Iterable[Container]) -> None:
-        for container in containers:
-            container.written = self._now_ns(), self._engine.writable_layer_usage(container.bundle)
+        begun_at_ns = self._now_ns()
+        layers = {container: self._engine.writable_layer(container.bundle) for container in containers}
+        for container, usage in measure_trees_of_any_owner(layers).items():
+            container.written = begun_at_ns, usage
 
     def _now_ns(self) -> int:
         return round(self._clock.now_s() * 1e9)

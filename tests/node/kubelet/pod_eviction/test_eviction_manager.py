@@ -4,6 +4,8 @@ import pytest
 
 from minik8s.api.conditions import condition_status
 from minik8s.api.core_v1 import NODES
+from minik8s.kit.linux.tree_usage import DiskUsage
+from minik8s.node.kubelet.pod_eviction import eviction_manager
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 from minik8s.node.kubelet.pod_eviction.pressure import parse_thresholds
 from tests.node.kubelet.scripted_pods import container, with_scripted_pod
@@ -29,6 +31,17 @@ async def test_pod_that_exceeds_its_ephemeral_storage_limit_is_evicted(pod):
     await settle(11)
     assert {"Failed", "Evicted"} <= await pod.state()
     assert (await pod.get()).status.message == 'Usage of EmptyDir volume "data" exceeds the limit "100Ki". '
+
+
+@with_scripted_pod
+async def test_files_that_the_user_of_the_kubelet_cannot_read_count_for_an_empty_dir(pod, monkeypatch):
+    monkeypatch.setattr(
+        eviction_manager, "measure_trees_of_any_owner", lambda trees: dict.fromkeys(trees, DiskUsage(200_000, 1))
+    )
+    await restart_with(pod, EvictionPolicy())
+    await pod.create(volumes=[{"name": "data", "emptyDir": {"sizeLimit": "100Ki"}}])
+    await settle(11)
+    assert {"Failed", "Evicted"} <= await pod.state()
 
 
 @pytest.mark.parametrize(("flags", "grace_s"), [([ALWAYS], 1), (["", ALWAYS, "memory.available=1s"], 7)])

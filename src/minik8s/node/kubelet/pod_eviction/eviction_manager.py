@@ -7,7 +7,8 @@ limits are enforced (local_storage.py): nodes that share a machine would all evi
 import asyncio
 import os
 import re
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -15,8 +16,9 @@ import msgspec
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.unstructured import PartialObject
-from minik8s.kit.linux.tree_usage import FileStatus, stat_tree
+from minik8s.kit.linux.tree_usage import MeasuredTree, measure_tree
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.rootless.usage_of_other_users import measure_trees_of_any_owner
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.node.node_object import CONDITION_MESSAGES
 from minik8s.node.kubelet.pod_eviction import pressure
@@ -101,12 +103,14 @@ class EvictionManager:
         if not workers:
             return
         usage_by_pod = group_by_pod(await self._cri.container_usages())
+        empty_dirs = await asyncio.to_thread(self._empty_dir_sizes, [worker.pod for worker in workers if worker.pod])
         for worker in workers:
             if (pod := worker.pod) is None:
                 continue  # deleted meanwhile
+            volumes = empty_dirs[pod.metadata.uid]
             written_bytes = {container.name: container.written_bytes for container in usage_by_pod.get(worker.uid, ())}
             try:
-                usage = await asyncio.to_thread(self._pod_storage_use, pod, written_bytes)
+                usage = await asyncio.to_thread(self._pod_storage_use, pod, volumes, written_bytes)
                 reason = storage_limit_eviction_reason(pod, usage)
             except Exception as error:  # The other pods are still checked.
                 worker.report_unexpected_error("check the storage limits", error)
@@ -116,14 +120,27 @@ class EvictionManager:
                 self._last_evicted_at_s = self._clock.monotonic_s()
                 worker.evict(reason, HARD_GRACE_S)
 
-    def _pod_storage_use(self, pod: Pod, written_bytes: Mapping[str, int]) -> PodStorageUsage:
-        """Returns how much disk space a pod uses. Blocking."""
-        pod_directory = self._root / "pods" / pod.metadata.uid
+    def _empty_dir_sizes(self, pods: Iterable[Pod]) -> defaultdict[str, dict[str, int]]:
+        """Returns the bytes in each emptyDir, by the pod's uid and the volume's name. Blocking."""
+        trees = {
+            (pod.metadata.uid, volume.name): [MeasuredTree(host_path(self._root / "pods" / pod.metadata.uid, volume))]
+            for pod in pods
+            for volume in pod.spec.volumes or ()
+            if volume.emptyDir
+        }
+        sizes: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        for (uid, name), usage in measure_trees_of_any_owner(trees).items():
+            sizes[uid][name] = usage.size_bytes
+        return sizes
+
+    def _pod_storage_use(
+        self, pod: Pod, volumes: Mapping[str, int], written_bytes: Mapping[str, int]
+    ) -> PodStorageUsage:
+        """Returns how much disk space a pod uses, including its logs. Blocking."""
         logs = log_directory(self._root / "logs", pod)
-        empty_dirs = [volume for volume in pod.spec.volumes or () if volume.emptyDir]
-        volumes = {volume.name: _tree_size_bytes(host_path(pod_directory, volume)) for volume in empty_dirs}
         names = {*written_bytes, *(container.name for container in pod.spec.containers)}  # with running init containers
-        containers = {name: written_bytes.get(name, 0) + _tree_size_bytes(logs / name) for name in names}
+        log_bytes = {name: measure_tree(MeasuredTree(logs / name)).size_bytes for name in names}
+        containers = {name: written_bytes.get(name, 0) + log_bytes[name] for name in names}
         return PodStorageUsage(volumes, containers)
 
     async def _relieve_node_pressure(self) -> None:
@@ -199,15 +216,16 @@ class EvictionManager:
         self, uids: Iterable[str], resource: str, running: Mapping[str, Iterable[ContainerUsage]]
     ) -> dict[str, int]:
         """Returns bytes or inodes used in volumes, logs and containers' writable layers, by uid. Blocking."""
-        totals = {}
+        trees = {}
         for uid in uids:
             pod_paths = [path for path in self._root.glob(f"pods/{uid}/*") if path.name != sub_paths.DIRECTORY]
-            paths = [*pod_paths, *self._root.glob(f"logs/*_{uid}")]
-            sizes = [_file_size_bytes(entry) for entry in walk_same_filesystem(paths)]
+            trees[uid] = [MeasuredTree(path) for path in [*pod_paths, *self._root.glob(f"logs/*_{uid}")]]
+        totals = {}
+        for uid, usage in measure_trees_of_any_owner(trees).items():
             if resource == "inodes":
-                totals[uid] = len(sizes) + sum(container.written_inodes for container in running.get(uid, ()))
+                totals[uid] = usage.inodes + sum(container.written_inodes for container in running.get(uid, ()))
             else:
-                totals[uid] = sum(sizes) + sum(container.written_bytes for container in running.get(uid, ()))
+                totals[uid] = usage.size_bytes + sum(container.written_bytes for container in running.get(uid, ()))
         return totals
 
 
@@ -217,20 +235,6 @@ def _memory_by_pod_and_container(usage_by_pod: Mapping[str, Iterable[ContainerUs
         uid: {container.name: container.usage.working_set_bytes for container in containers}
         for uid, containers in usage_by_pod.items()
     }
-
-
-def walk_same_filesystem(places: Iterable[Path]) -> Iterator[FileStatus]:
-    """Yields everything below some directories, except other file systems that are mounted there. Blocking."""
-    for directory in places:
-        yield from stat_tree(directory)
-
-
-def _tree_size_bytes(directory: Path) -> int:
-    return sum(_file_size_bytes(entry) for entry in walk_same_filesystem([directory]))
-
-
-def _file_size_bytes(entry: FileStatus) -> int:
-    return entry.status.st_blocks * 512  # stat(2) counts in this unit on every file system.
 
 
 def observe_signals(root: Path) -> dict[str, SignalObservation]:

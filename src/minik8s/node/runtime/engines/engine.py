@@ -14,9 +14,9 @@ from typing import Protocol, runtime_checkable
 import msgspec
 from msgspec.structs import astuple
 
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.node.runtime.cdi import OciContainerEdits
 from minik8s.node.runtime.engines.exec_command import ExecSpec
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
 from minik8s.node.runtime.images.registry_hosts import NO_SETTINGS, RegistriesConfig
@@ -236,5 +236,5 @@ class Engine(Protocol):
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the resource usage of running containers by ID. Containers that have just ended may be missing."""
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        """Returns the size of the container's writable layer. Blocks while it examines all files."""
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        """Returns where the files are that the container has written outside of its volumes."""

@@ -11,6 +11,7 @@ import subprocess
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from minik8s.api.nodes import runtime_version
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.machine.facts import collect_user_facts
 from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
 from minik8s.kit.process.errors import StartError
@@ -44,7 +45,6 @@ from minik8s.node.runtime.engines.rootless_images.pod_network_settings import (
 from minik8s.node.runtime.engines.rootless_images.pod_policy import wait_for_policy_table
 from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES
 from minik8s.node.runtime.engines.unconfined_containers import is_unconfined_container
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import unimplemented
 from minik8s.node.runtime.images.store import ImageStore
 from minik8s.node.runtime.images.system_image import ImageServiceWithSystemImage
@@ -201,8 +201,8 @@ class ProcessEngine:
         in_namespaces, others = _by_isolation(containers)
         return {**self._images.usage(in_namespaces), **self._confined.usage(others)}
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        return self._engine_for(bundle).writable_layer_usage(bundle)
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        return self._engine_for(bundle).writable_layer(bundle)
 
     def _list_pids(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, Sequence[int]]:
         in_namespaces, others = _by_isolation(containers)

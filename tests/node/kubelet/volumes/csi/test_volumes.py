@@ -15,7 +15,7 @@ from minik8s.api.storage_v1 import CSIDriver
 from minik8s.api.volumes.attachments import attachment_name
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.kit.linux import kernel
-from minik8s.node.kubelet.pod_eviction.eviction_manager import walk_same_filesystem
+from minik8s.kit.linux.tree_usage import stat_tree
 from minik8s.node.kubelet.spec.downward_api import NodeFieldValues
 from minik8s.node.kubelet.volumes import csi_paths, volumes
 from minik8s.node.kubelet.volumes.csi import sources
@@ -572,7 +572,7 @@ def test_driver_mounts_do_not_count_as_node_disk_usage(tmp_path):
     try:
         for place in ("mount/large", "small"):
             (tmp_path / place).touch()
-        assert [path.name for path in walk_same_filesystem([tmp_path])] == ["small"]
+        assert [path.name for path in stat_tree(tmp_path)] == ["small"]
     finally:
         kernel.unmount(tmp_path / "mount")
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.node.runtime.engines import shim, unenforced_security
 from minik8s.node.runtime.engines.confined import bundle as bundles
@@ -31,7 +32,7 @@ from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.engines.unconfined_containers import ENDED
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
+from minik8s.node.runtime.engines.writable_layer import files_changed_after
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
 
@@ -111,8 +112,8 @@ class ConfinedEngine:
                 usages[container_id] = process.usage()
         return self._cpu_totals.accumulate(usages)
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        return disk_usage_of_changed_files(bundle.home / "pid", bundle.home / "rootfs")
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        return files_changed_after(bundle.home / "pid", bundle.home / "rootfs")
 
 
 def _confined_command(bundle: EngineContainerSpec, command: Sequence[str], variables: Sequence[str] = ()) -> ExecSpec:

@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.engine import (
@@ -26,7 +27,6 @@ from minik8s.node.runtime.engines.engine import (
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.fake.behaviour import FakeBehaviour, behaviour_from_annotations
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
@@ -128,9 +128,9 @@ class FakeEngine:
         """Returns the constant usage that the annotations specify."""
         return {bundle.id: program.usage() for bundle in bundles if (program := self._programs.get(bundle.id))}
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        """Returns zero, as nothing is written."""
-        return DiskUsage()
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        """Returns no files, as nothing is written."""
+        return []
 
     def _end_program(self, bundle: EngineContainerSpec, exit_code: int) -> None:
         if program := self._programs.get(bundle.id):

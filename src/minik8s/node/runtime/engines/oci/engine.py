@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.linux.search_paths import TOOL_PATH
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.machine.cgroups import describe_limits_without_cgroups, read_cgroup_facts
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
@@ -59,7 +60,6 @@ from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import CriCallError, failed_precondition, operation_failed
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
@@ -302,8 +302,8 @@ class OciEngine:
                 without_cgroup[bundle.id] = init_pid
         return usages | processes.usages(without_cgroup)
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        return overlay.writable_layer_usage(bundle.home)
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        return overlay.writable_layer(bundle.home)
 
     def _watch_memory(self, bundle: EngineContainerSpec) -> None:
         if not self._has_cgroups or "memory" in self._host.missing:

@@ -15,8 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.node.runtime.engines.oci import image_copies
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, disk_usage_of_changed_files
+from minik8s.node.runtime.engines.writable_layer import files_changed_after
 from minik8s.node.runtime.images.image import COPY_ONLY
 
 
@@ -67,9 +68,9 @@ def overlay_unsupported_reason(place: Path) -> str:
     return ""
 
 
-def writable_layer_usage(home: Path) -> DiskUsage:
-    """Returns the size of the files that were written to an overlay or to a copy."""
-    return directory_usage(home / "upper") + disk_usage_of_changed_files(home / image_copies.FINISHED, home / "rootfs")
+def writable_layer(home: Path) -> list[MeasuredTree]:
+    """Selects the files that were written to an overlay or to a copy."""
+    return [MeasuredTree(home / "upper"), *files_changed_after(home / image_copies.FINISHED, home / "rootfs")]
 
 
 def _mount_with_relative_paths(home: Path, *, is_readonly: bool) -> None:

@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from minik8s.kit.linux import system_calls
+from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.python_command import BARE_PYTHON, PYTHON
 from minik8s.kit.rootless import id_mappings, pod, run_as_namespace_root
@@ -41,7 +42,6 @@ from minik8s.node.runtime.engines.rootless_images import shared_processes, start
 from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkRelay
 from minik8s.node.runtime.engines.rootless_images.pod_network_settings import PodNetworkSettings
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.store import ImageStore
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
@@ -237,8 +237,8 @@ class RootlessImageEngine:
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         return self._cpu_totals.accumulate(processes.usages(_main_pids(containers)))
 
-    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
-        return overlay.writable_layer_usage(bundle.home)
+    def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
+        return overlay.writable_layer(bundle.home)
 
     def _target_pid(self, bundle: EngineContainerSpec) -> int:
         """Returns the process whose PID namespace the container joins, or 0. Raises ProgramStartError."""
