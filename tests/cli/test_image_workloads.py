@@ -80,6 +80,47 @@ def test_restart_only_gives_advice_for_a_pod_without_an_owner(tmp_path, monkeypa
     assert "pod/web-1 in namespace default runs an older shop:dev. Delete it, and create it again." in done.output
 
 
+@pytest.mark.parametrize(
+    ("node", "policy", "advice"),
+    [
+        ("ci-control-plane", "Always", "waits for shop:dev. Its imagePullPolicy is Always"),
+        ("", "Always", "waits for shop:dev. Its imagePullPolicy is Always"),
+        ("joined", "IfNotPresent", "waits for shop:dev on another machine"),
+    ],
+    ids=["asks the registry", "will ask the registry", "on another machine"],
+)
+def test_restart_fails_if_a_waiting_pod_will_not_get_the_image(tmp_path, pod, node, policy, advice):
+    pod["spec"]["nodeName"] = node
+    pod["spec"]["containers"][0]["imagePullPolicy"] = policy
+    pod["status"] = {"phase": "Pending", "containerStatuses": [{"name": "c", "imageID": ""}]}
+    done = load(tmp_path, "--restart")
+    assert done.exit_code == 1
+    assert advice in done.output
+    assert "does not run in all pods of daemonset/web" in done.output
+
+
+def test_restart_fails_if_a_waiting_pod_asks_the_registry_for_the_image_of_a_volume(tmp_path, pod):
+    pod["spec"]["volumes"] = [{"name": "site", "image": {"reference": "shop:dev", "pullPolicy": "Always"}}]
+    pod["spec"]["containers"][0] |= {"image": "server:1", "volumeMounts": [{"name": "site", "mountPath": "/site"}]}
+    assert load(tmp_path, "--restart").exit_code == 0
+    pod["status"] = {"phase": "Pending"}
+    assert load(tmp_path, "--restart").exit_code == 1
+
+
+@pytest.mark.parametrize("node", ["ci-control-plane", ""], ids=["on this machine", "not scheduled"])
+def test_restart_succeeds_if_a_waiting_pod_takes_the_image_of_its_node(tmp_path, pod, node):
+    pod["spec"]["nodeName"] = node
+    pod["status"] = {"phase": "Pending"}
+    assert load(tmp_path, "--restart").exit_code == 0
+
+
+def test_restart_fails_while_the_cluster_is_stopped(tmp_path, monkeypatch, pod):
+    monkeypatch.setattr(workload_restart, "is_running", lambda _: False)
+    done = load(tmp_path, "--restart")
+    assert done.exit_code == 1
+    assert "the cluster is not running" in done.output
+
+
 def test_restart_fails_where_no_workloads_can_be_read(tmp_path):
     done = load(tmp_path, "--restart")
     assert done.exit_code == 1

@@ -16,12 +16,13 @@ from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.outdated_workloads import OutdatedWorkload
-from minik8s.cluster.workload_restart import WorkloadRestart, read_outdated_workloads
+from minik8s.cluster.workload_restart import WorkloadRestart, read_outdated_workloads, read_waiting_workloads
 from minik8s.kit.process.advice import advised_command
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
 
 _REPLACED_IMAGES_MIN = 3  # `prune` is mentioned from this number on.
+_ON_ANOTHER_MACHINE = "on another machine. Load the image there, too, and repeat this command."
 
 
 def report_loaded_images(store: ImageStore, images: Sequence[Image], *, restart: bool) -> None:
@@ -46,26 +47,32 @@ def report_outdated_workloads(directory: Path, images: Sequence[Image]) -> None:
 
 
 def _restart_outdated_workloads(directory: Path, images: Sequence[Image]) -> None:
-    """Rolls out the workloads that run an older version of the images. Raises ClickException if one keeps it."""
+    """Rolls out the workloads that run an older version of the images. Raises ClickException if one lacks them."""
     try:
         if load_cluster(directory) is None:
             raise ClusterError("--restart works only on a machine of the control plane: use kubectl rollout restart")
         workloads = read_outdated_workloads(directory, images, on_all_machines=True)
-        if not workloads:
-            click.echo("no workload runs an older image")
-            return
-        _restart(directory, [workload for workload in workloads if workload.is_restartable])
-        remaining = read_outdated_workloads(directory, images, on_all_machines=True)
+        if restartable := [workload for workload in workloads if workload.is_restartable]:
+            _restart(directory, restartable)
+        remaining = read_outdated_workloads(directory, images, on_all_machines=True) if workloads else []
         remaining_here = read_outdated_workloads(directory, images) if remaining else []
+        waiting = read_waiting_workloads(directory, images)
     except ClusterError as error:
         raise click.ClickException(str(error)) from error
     _print_workloads(directory, remaining_here)
     for workload in remaining:
         if workload not in remaining_here:
             problem = f"{workload.subject} in namespace {workload.namespace} runs another {workload.image}"
-            click.echo(f"{problem} on another machine. Load the image there, too, and repeat this command.", err=True)
-    if subjects := [workload.subject for workload in remaining if workload.kind in ROLLED_OUT_KINDS]:
+            click.echo(f"{problem} {_ON_ANOTHER_MACHINE}", err=True)
+    for workload in waiting:
+        problem = f"{workload.subject} in namespace {workload.namespace} waits for {workload.image}"
+        message = f"{problem}. {workload.remedy}" if workload.is_always_pulled else f"{problem} {_ON_ANOTHER_MACHINE}"
+        click.echo(message, err=True)
+    lacking = [workload for workload in remaining if workload.kind in ROLLED_OUT_KINDS] + waiting
+    if subjects := sorted({workload.subject for workload in lacking}):
         raise click.ClickException(f"the new image does not run in all pods of {', '.join(subjects)}")
+    if not workloads:
+        click.echo("no workload runs an older image")
 
 
 def _restart(directory: Path, workloads: Sequence[OutdatedWorkload]) -> None:

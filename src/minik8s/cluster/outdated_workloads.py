@@ -33,7 +33,7 @@ container only after its postStart hook."""
 
 
 class OutdatedWorkload(msgspec.Struct, frozen=True):
-    """The highest known controller of pods with an older image, or such a pod itself."""
+    """The highest known controller of pods that lack the new image, or such a pod itself."""
 
     kind: str
     namespace: str
@@ -74,21 +74,61 @@ def find_outdated_workloads(
 ) -> list[OutdatedWorkload]:
     """Returns the workloads that run another image under a name of these `images` on `nodes`; None: on any node."""
     images_by_tag = {tag: image for image in images for tag in image.repo_tags}
+    uses = []
+    for pod in pods:
+        outdated = next(_outdated_images(pod, images_by_tag, volume_layers, live_containers), None)
+        if outdated and is_active(pod) and (nodes is None or node_of(pod) in nodes):
+            uses.append((pod, *outdated))
+    return _group_by_workload(uses, replica_sets, images)
+
+
+def find_waiting_workloads(
+    pods: Iterable[Document], replica_sets: Iterable[Document], images: Sequence[Image], nodes: Collection[str]
+) -> list[OutdatedWorkload]:
+    """Returns the workloads that wait for an image of these names, and will not get it from the `nodes` that have it.
+
+    Their pods ask the registry, or are on other nodes.
+    """
+    tags = {tag for image in images for tag in image.repo_tags}
+    uses = []
+    for pod in filter(is_active, pods):
+        is_elsewhere = bool(node_of(pod)) and node_of(pod) not in nodes
+        for name, pull_policy in _awaited_images(pod):
+            if _complete_name(name) in tags and (pull_policy == "Always" or is_elsewhere):
+                uses.append((pod, name, pull_policy))
+                break
+    return _group_by_workload(uses, replica_sets, images)
+
+
+def _group_by_workload(
+    uses: Iterable[tuple[Document, str, str | None]], replica_sets: Iterable[Document], images: Sequence[Image]
+) -> list[OutdatedWorkload]:
+    """Returns the workloads of pods, each of which is given with the name and the pull policy of an image."""
     local_names = {name for image in images for name in image.local_names}
     owners = {replica_set["metadata"]["uid"]: controller_of(replica_set) for replica_set in replica_sets}
     workloads: dict[tuple[str, str, str], OutdatedWorkload] = {}
-    for pod in pods:
-        outdated = next(_outdated_images(pod, images_by_tag, volume_layers, live_containers), None)
-        if outdated is None or not is_active(pod) or (nodes is not None and node_of(pod) not in nodes):
-            continue
+    for pod, image_name, pull_policy in uses:
         owner = controller_of(pod) or {"kind": "Pod", "name": name_of(pod), "uid": ""}
         owner = owners.get(owner["uid"]) or owner
         key = (owner["kind"], namespace_of(pod), owner["name"])
         other_pods = workloads[key].pods if key in workloads else ()
-        image_name, pull_policy = outdated
         is_always_pulled = pull_policy == "Always" and _complete_name(image_name) in local_names
         workloads[key] = OutdatedWorkload(*key, image_name, is_always_pulled, (*other_pods, name_of(pod)))
     return [workloads[key] for key in sorted(workloads)]
+
+
+def _awaited_images(pod: Document) -> Iterator[tuple[str, str | None]]:
+    """Yields the name and the pull policy of each image that a container needs which has none yet."""
+    sources = {volume["name"]: volume.get("image") for volume in pod["spec"].get("volumes") or ()}
+    for field, status_field in _STATUS_FIELDS.items():
+        started = {status["name"] for status in status_of(pod).get(status_field) or () if status.get("imageID")}
+        for container in pod["spec"].get(field) or ():
+            if container["name"] in started:
+                continue
+            yield container.get("image", ""), container.get("imagePullPolicy")
+            for mount in container.get("volumeMounts") or ():
+                if source := sources.get(mount["name"]):
+                    yield source.get("reference", ""), source.get("pullPolicy")
 
 
 def _outdated_images(

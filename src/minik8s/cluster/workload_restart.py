@@ -10,7 +10,12 @@ from minik8s.api.documents import Document, annotations_of, is_ready, name_of, n
 from minik8s.cluster.clients.api import API_FAILURES, ApiClient, ApiRefusal, admin_api
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.cluster.outdated_workloads import LiveContainers, OutdatedWorkload, find_outdated_workloads
+from minik8s.cluster.outdated_workloads import (
+    LiveContainers,
+    OutdatedWorkload,
+    find_outdated_workloads,
+    find_waiting_workloads,
+)
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import MachineClock, micro_timestamp
 from minik8s.kit.time.polling import poll_until
@@ -50,6 +55,19 @@ def read_outdated_workloads(
     except API_FAILURES as error:
         raise ClusterError(f"cannot find out which images pods run: {error}") from error
     return find_outdated_workloads(pods, replica_sets, images, nodes, volume_layers, containers)
+
+
+def read_waiting_workloads(directory: Path, images: Sequence[Image]) -> list[OutdatedWorkload]:
+    """Return the workloads that wait for these images, and will not get this machine's. Raises ClusterError."""
+    cluster = load_cluster(directory)
+    if cluster is None or not is_running(directory):
+        raise ClusterError("cannot find out which images pods run: the cluster is not running")
+    api = admin_api(cluster, directory)
+    try:
+        pods, replica_sets = (api.get(kind.path(), _LIST_TIMEOUT_S)["items"] for kind in (PODS, REPLICASETS))
+    except API_FAILURES as error:
+        raise ClusterError(f"cannot find out which images pods run: {error}") from error
+    return find_waiting_workloads(pods, replica_sets, images, cluster.registered_names)
 
 
 def _read_live_containers(directory: Path) -> LiveContainers:
