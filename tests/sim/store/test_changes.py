@@ -179,7 +179,7 @@ def test_snapshot_arrives_although_its_chunks_in_flight_exceed_four_frames():
         sync_s=0.0005,
         socket_bytes=2000,
         flags={"request_bytes_max": 2000, "snapshot_entries": 20},
-        raft={"max_batch_bytes": 1, "keep_entries": 0, "install_chunk_bytes": 2000},
+        raft={"max_batch_bytes": 1, "max_pending_bytes": 2100, "keep_entries": 0, "install_chunk_bytes": 2000},
         constants={"member._LOG_ENTRY_SLACK_BYTES": 100, "raft.config._FRAME_SLACK_BYTES": 200},
     )
 

@@ -155,14 +155,13 @@ async def test_members_restored_from_one_backup_form_a_cluster_that_others_can_j
 
 
 @scenario
-async def test_follower_with_a_lower_size_limit_says_why_it_is_stuck(tmp_path):
+async def test_follower_gets_a_command_that_was_committed_under_a_higher_size_limit(tmp_path):
     async with Members(configs(tmp_path, "abc", max_batch_bytes=1000, **QUICK)) as cluster:
         leader, name = await stop_a_follower(cluster)
         await leader.propose(bytes(100_000))
         cluster.configs[name] = msgspec.structs.replace(cluster.configs[name], max_command_bytes=1000)
-        node = await cluster.start(name)
-        await until(lambda: "--max-request-bytes" in node.life.why_not_ready())
-        assert "raise --max-request-bytes of all members to that size" in node.life.why_not_ready()
+        await cluster.start(name)
+        await until(lambda: cluster.ledgers[name].commands == [bytes(100_000)])
 
 
 class SilentLeader:

@@ -61,8 +61,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     this time. Must be well below `read_timeout_s`, or one lost message fails a read."""
 
     max_command_bytes: int = 2 << 20
-    """Larger commands are refused with CommandTooLarge. If a member has a lower limit than its peers, it closes their
-    connections when they send a larger command."""
+    """Larger commands are refused with CommandTooLarge. It limits only what this member proposes."""
     max_batch_bytes: int = 1 << 20
     """Commands are added to a log entry until it has reached this size. A message has one entry, or several that
     together stay within this size."""
@@ -177,10 +176,12 @@ class RaftConfig(msgspec.Struct, frozen=True):
     @property
     def max_frame_bytes(self) -> int:
         """The largest frame that is accepted. The largest entry is an almost full batch with one more large command.
-        A further batch is the margin."""
-        return 2 * self.max_batch_bytes + self.max_command_bytes + _FRAME_SLACK_BYTES
+        A further batch is the margin. A command may have been logged under any `max_command_bytes`, but none is larger
+        than `max_pending_bytes`."""
+        return 2 * self.max_batch_bytes + self.max_pending_bytes + _FRAME_SLACK_BYTES
 
     @property
     def max_unsent_bytes(self) -> int:
-        """A connection on which more waits is closed. It has room for the unacknowledged chunks of a snapshot."""
-        return 4 * self.max_frame_bytes + self.install_chunks_ahead * (self.install_chunk_bytes + _FRAME_SLACK_BYTES)
+        """A connection on which more waits is closed. It has room for the unacknowledged chunks of a snapshot, and for
+        one frame: a leader sends no entries while the connection is full, and a follower only its pending commands."""
+        return self.max_frame_bytes + self.install_chunks_ahead * (self.install_chunk_bytes + _FRAME_SLACK_BYTES)

@@ -347,8 +347,7 @@ class PeerLink(asyncio.Protocol):
             while len(buffer) - start >= LENGTH_BYTES:
                 length = int.from_bytes(buffer[start : start + LENGTH_BYTES], "little")
                 if length > (self._config.max_frame_bytes if self.peer else _HELLO_BYTES_MAX):
-                    hint = ": raise --max-request-bytes of all members to that size" if self.peer else ""
-                    raise PeerHandshakeRefused(f"a frame of {length} bytes is too large{hint}")
+                    raise PeerHandshakeRefused(f"a frame of {length} bytes is too large")
                 end = start + LENGTH_BYTES + length
                 if len(buffer) < end:
                     break
