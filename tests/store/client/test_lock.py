@@ -24,6 +24,20 @@ def clock(monkeypatch):
     return clock
 
 
+@pytest.fixture
+def poll_timeouts_s(monkeypatch):
+    """The time limit of each wait for the events of a watch that has begun."""
+    timeouts_s = []
+    poll = AsyncWatch.poll
+
+    def recorded_poll(watch, timeout_s):
+        timeouts_s.append(timeout_s)
+        return poll(watch, timeout_s)
+
+    monkeypatch.setattr(AsyncWatch, "poll", recorded_poll)
+    return timeouts_s
+
+
 @scenario
 async def test_lease_is_renewed_at_another_member_and_learns_of_its_revocation(clock, caplog):
     async with relayed(2, attempt_timeout_s=0.4) as (service, relays, client):
@@ -76,12 +90,11 @@ async def test_lock_has_one_holder_and_shares_its_queue_with_the_lock_service():
 
 
 @scenario
-async def test_waiter_leaves_the_queue_when_its_time_has_passed(clock):
+async def test_waiter_leaves_the_queue_when_its_time_has_passed(clock, poll_timeouts_s):
     async with relayed() as (service, _, client):
         await LockService(service).lock(lock_pb2.LockRequest(name=b"lock"))
         waiting = asyncio.ensure_future(client.lock("lock", ttl_s=3600, wait_s=3))
-        await until(lambda: service.hub.watcher_count == 1)
-        await client.get("key")  # Meanwhile, the waiter learns that its watch is open.
+        await until(lambda: poll_timeouts_s)
         clock.at_s += 3
         await until(waiting.done)
         with pytest.raises(LockTimeout):
@@ -111,17 +124,9 @@ async def test_watch_of_a_held_lock_ends_when_the_client_gives_the_lease_up(cloc
 
 
 @scenario
-async def test_held_lock_waits_for_its_deletion_without_a_timer(monkeypatch):
-    timeouts_s = []
-    poll = AsyncWatch.poll
-
-    def recorded_poll(watch, timeout_s):
-        timeouts_s.append(timeout_s)
-        return poll(watch, timeout_s)
-
-    monkeypatch.setattr(AsyncWatch, "poll", recorded_poll)
+async def test_held_lock_waits_for_its_deletion_without_a_timer(poll_timeouts_s):
     async with relayed() as (_, _, client), client.lock("lock", ttl_s=3600):
-        assert await until(lambda: timeouts_s) == [math.inf]
+        assert await until(lambda: poll_timeouts_s) == [math.inf]
 
 
 @scenario

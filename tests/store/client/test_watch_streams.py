@@ -51,6 +51,22 @@ async def test_watch_that_ends_before_its_creation_leaves_no_watcher_at_the_memb
 
 
 @scenario
+async def test_stream_asks_for_progress_again_after_each_notification():
+    async with serving() as (_, address):
+        transport = AsyncioTransport(None)
+        channel = transport.connect(address, 10)
+        shared = watch_streams.SharedWatchStream(channel.open_stream(WATCH_PATH, ()), transport)
+        watch = shared.add_watch(rpc.WatchCreateRequest(key=b"key"))
+        await watch.receive()
+        for _ in range(2):
+            watch.request_progress()
+            notification, _ = await watch.receive()
+            assert notification.watch_id == -1
+        await channel.close()
+        await transport.close()
+
+
+@scenario
 async def test_slow_reader_loses_no_event_and_holds_up_no_other_watch(monkeypatch):
     monkeypatch.setattr(watch_feed, "_BUFFER_BYTES", 3000)
     monkeypatch.setattr(watch_streams, "_QUEUED_BYTES_MAX", 3000)
