@@ -114,6 +114,22 @@ def test_restart_succeeds_if_a_waiting_pod_takes_the_image_of_its_node(tmp_path,
     assert load(tmp_path, "--restart").exit_code == 0
 
 
+@pytest.mark.parametrize(("revision", "exit_code"), [("9", 0), ("11", 1)], ids=["replaced", "newest"])
+def test_restart_counts_a_waiting_pod_only_in_the_newest_replica_set(tmp_path, monkeypatch, pod, revision, exit_code):
+    def replica_set(uid, deployment, number):
+        owner = {"kind": "Deployment", "name": deployment, "uid": deployment, "controller": True}
+        annotations = {"deployment.kubernetes.io/revision": number}
+        return {"metadata": {"uid": uid, "ownerReferences": [owner], "annotations": annotations}}
+
+    replica_sets = [replica_set("a", "web", revision), replica_set("b", "web", "10"), replica_set("c", "other", "12")]
+    api = SimpleNamespace(get=lambda path, _timeout_s: {"items": [pod] if path.endswith("/pods") else replica_sets})
+    monkeypatch.setattr(workload_restart, "admin_api", lambda *_: api)
+    pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "name": "a", "uid": "a", "controller": True}]
+    pod["spec"]["containers"][0]["imagePullPolicy"] = "Always"
+    pod["status"] = {"phase": "Pending"}
+    assert load(tmp_path, "--restart").exit_code == exit_code
+
+
 def test_restart_fails_while_the_cluster_is_stopped(tmp_path, monkeypatch, pod):
     monkeypatch.setattr(workload_restart, "is_running", lambda _: False)
     done = load(tmp_path, "--restart")

@@ -20,6 +20,7 @@ from minik8s.api.documents import (
     status_of,
 )
 from minik8s.api.syntax import image_names
+from minik8s.kubectl.rollouts import revision_of
 from minik8s.node.runtime.images.image import Image
 
 _STATUS_FIELDS = {"initContainers": "initContainerStatuses", "containers": "containerStatuses"}
@@ -83,21 +84,35 @@ def find_outdated_workloads(
 
 
 def find_waiting_workloads(
-    pods: Iterable[Document], replica_sets: Iterable[Document], images: Sequence[Image], nodes: Collection[str]
+    pods: Iterable[Document], replica_sets: Sequence[Document], images: Sequence[Image], nodes: Collection[str]
 ) -> list[OutdatedWorkload]:
     """Returns the workloads that wait for an image of these names, and will not get it from the `nodes` that have it.
 
-    Their pods ask the registry, or are on other nodes.
+    Their pods ask the registry, or are on other nodes. Pods that a Deployment is replacing do not count.
     """
     tags = {tag for image in images for tag in image.repo_tags}
+    replaced = _replaced_uids(replica_sets)
     uses = []
     for pod in filter(is_active, pods):
+        if (owner := controller_of(pod)) and owner["uid"] in replaced:
+            continue
         is_elsewhere = bool(node_of(pod)) and node_of(pod) not in nodes
         for name, pull_policy in _awaited_images(pod):
             if _complete_name(name) in tags and (pull_policy == "Always" or is_elsewhere):
                 uses.append((pod, name, pull_policy))
                 break
     return _group_by_workload(uses, replica_sets, images)
+
+
+def _replaced_uids(replica_sets: Iterable[Document]) -> set[str]:
+    """Returns the UIDs of the ReplicaSets whose Deployment has a newer one."""
+    owner_uids = {
+        replica_set["metadata"]["uid"]: owner["uid"]
+        for replica_set in sorted(replica_sets, key=revision_of)
+        if (owner := controller_of(replica_set))
+    }
+    newest = {owner_uid: uid for uid, owner_uid in owner_uids.items()}
+    return owner_uids.keys() - newest.values()
 
 
 def _group_by_workload(
