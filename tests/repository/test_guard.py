@@ -27,7 +27,8 @@ print(left.pid, flush=True)
 if sys.argv[2] == "end":
     watch.communicate()
 else:
-    time.sleep(600)
+    for _ in range(6000):  # Python handles a signal that comes just before a sleep only after it.
+        time.sleep(0.1)
 """
 
 
