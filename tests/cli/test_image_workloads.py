@@ -99,6 +99,25 @@ def test_restart_fails_if_a_waiting_pod_will_not_get_the_image(tmp_path, pod, no
     assert "does not run in all pods of daemonset/web" in done.output
 
 
+@pytest.mark.parametrize(
+    ("kind", "advice"),
+    [
+        ("DaemonSet", "set it to IfNotPresent."),
+        ("StatefulSet", "set it to IfNotPresent, and then delete its pods that are not ready."),
+        ("ReplicaSet", "set it to IfNotPresent, and then delete its pods."),
+        ("Job", "delete it, and create it again with IfNotPresent."),
+        ("Pod", "delete it, and create it again with IfNotPresent."),
+    ],
+)
+def test_advice_on_the_pull_policy_also_replaces_the_waiting_pod(tmp_path, pod, kind, advice):
+    pod["metadata"]["ownerReferences"][0]["kind"] = kind
+    if kind == "Pod":
+        del pod["metadata"]["ownerReferences"]
+    pod["spec"]["containers"][0]["imagePullPolicy"] = "Always"
+    pod["status"] = {"phase": "Pending"}
+    assert f"the image of the registry: {advice}\n" in load(tmp_path, "--restart").output
+
+
 def test_restart_fails_if_a_waiting_pod_asks_the_registry_for_the_image_of_a_volume(tmp_path, pod):
     pod["spec"]["volumes"] = [{"name": "site", "image": {"reference": "shop:dev", "pullPolicy": "Always"}}]
     pod["spec"]["containers"][0] |= {"image": "server:1", "volumeMounts": [{"name": "site", "mountPath": "/site"}]}

@@ -24,6 +24,11 @@ from minik8s.kubectl.rollouts import revision_of
 from minik8s.node.runtime.images.image import Image
 
 _STATUS_FIELDS = {"initContainers": "initContainerStatuses", "containers": "containerStatuses"}
+_POLICY_CHANGES = {
+    **dict.fromkeys(("Deployment", "DaemonSet"), "set it to IfNotPresent"),
+    **dict.fromkeys(("Pod", "Job"), "delete it, and create it again with IfNotPresent"),  # The field is immutable.
+    "StatefulSet": "set it to IfNotPresent, and then delete its pods that are not ready",  # They block the rollout.
+}
 
 VolumeLayers = Mapping[str, Sequence[list[str]]]
 """The layers of the image volumes of containers, by container ID. The status of a pod does not show them."""
@@ -61,7 +66,8 @@ class OutdatedWorkload(msgspec.Struct, frozen=True):
     def remedy(self) -> str:
         """A sentence for one that is not restartable."""
         if self.is_always_pulled:
-            return "Its imagePullPolicy is Always, so its pods take the image of the registry: set it to IfNotPresent."
+            change = _POLICY_CHANGES.get(self.kind, "set it to IfNotPresent, and then delete its pods")
+            return f"Its imagePullPolicy is Always, so its pods take the image of the registry: {change}."
         return "Delete it, and create it again." if self.kind in ("Pod", "Job") else "Delete its pods."
 
 
