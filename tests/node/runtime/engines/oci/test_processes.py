@@ -35,3 +35,13 @@ def test_orphan_of_a_debugger_does_not_count_for_its_target(
     monkeypatch.setattr(processes, "_mount_namespace", {10: "app", 20: "debugger"}.__getitem__)
     monkeypatch.setattr(processes, "parent_pid", parents.__getitem__)
     assert processes.list_pids(first_pids)["app"] == [10, 11, 12]
+
+
+def test_mount_namespace_with_parents_in_two_containers_counts_for_neither(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The debugger has created the namespace. 22 is an orphan in it, which the app has adopted.
+    pids = {"app": [10], "debugger": [20], "created": [21, 22]}
+    parents = {10: 2, 20: 2, 21: 20, 22: 10}
+    monkeypatch.setattr(processes, "_pids_by_mount_namespace", lambda: pids)
+    monkeypatch.setattr(processes, "_mount_namespace", {10: "app", 20: "debugger"}.__getitem__)
+    monkeypatch.setattr(processes, "parent_pid", parents.__getitem__)
+    assert processes.list_pids({"app": 10, "debugger": 20}) == {"app": [10], "debugger": [20]}
