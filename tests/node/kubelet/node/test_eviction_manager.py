@@ -1,6 +1,7 @@
 """The eviction manager outlives the pods that it measures."""
 
 import asyncio
+import random
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, patch
 
@@ -136,3 +137,16 @@ async def test_volumes_logs_and_writable_layers_count_for_pressure_and_for_limit
     layer = SimpleNamespace(pod_uid="big", name=place, written_bytes=10_000, written_inodes=1)
     await check_once(tmp_path, workers, AsyncMock(return_value=[] if "/" in place else [layer]), threshold)
     assert [worker.uid for worker in workers if worker.verdict] == ["big"]
+
+
+@pytest.mark.parametrize(("threshold", "victim"), [("nodefs.available<9", "large"), ("nodefs.inodesFree<9", "many")])
+@scenario
+async def test_lack_of_inodes_evicts_the_pod_with_most_files_and_not_the_largest(tmp_path, disk, threshold, victim):
+    contents = {"large": [random.Random(0).randbytes(100_000)], "many": [b""] * 5}  # No file system compresses these.
+    for uid, files in contents.items():
+        (volume := tmp_path / f"pods/{uid}/volumes/kubernetes.io~empty-dir/v").mkdir(parents=True)
+        for number, content in enumerate(files):
+            (volume / str(number)).write_bytes(content)
+    workers = [Worker(uid) for uid in contents]
+    await check_once(tmp_path, workers, AsyncMock(return_value=[]), threshold)
+    assert [worker.uid for worker in workers if worker.verdict] == [victim]
