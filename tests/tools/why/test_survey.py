@@ -320,3 +320,11 @@ def test_webhook_with_a_ready_service_is_not_known_to_work(kind: str) -> None:
     assert survey(served).is_healthy
     [entry] = survey([*served, configuration]).unclear
     assert "no webhook was called" in entry.diagnoses[0].cause
+
+
+@pytest.mark.parametrize(("updated", "is_settled"), [(2, True), (1, False)])
+def test_daemonset_with_ready_pods_is_only_settled_once_all_are_updated(updated: int, is_settled: bool) -> None:
+    agent = workload("DaemonSet", pod("agent-1"), pod("agent-2"))
+    agent[0]["status"] = {"desiredNumberScheduled": 2, "numberReady": 2, "updatedNumberScheduled": updated}
+    [subject] = find_subjects(["daemonsets.apps"], "", objects_of(agent), now_s=STARTED_S, with_status=())
+    assert subject.is_settled == is_settled
