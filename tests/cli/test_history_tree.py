@@ -10,12 +10,15 @@ from typing import NamedTuple
 
 import pytest
 
+from minik8s.cli.history_tree import format_tree_json, format_tree_row
 from minik8s.cluster.clients.revisions import read_object_versions
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.tools.timeline.document import ObjectIdentity, TimelineObjectChange
+from minik8s.tools.timeline.object_tree import TreeWrite
+from minik8s.tools.timeline.object_versions import VersionWithPredecessor
 from tests.helpers.waiting import wait_until
 
-pytestmark = pytest.mark.long
 MINIK8S = str(Path(sys.executable).with_name("minik8s"))
 MEMBER_KEY = re.compile(r"(deployments|replicasets|pods|endpointslices|services/endpoints)/default/web\b")
 
@@ -72,10 +75,12 @@ def rollout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rollout]:
             run("down", "--delete", *place)
 
 
+@pytest.mark.long
 def test_tree_has_exactly_the_revisions_of_its_keys_in_their_order(rollout: Rollout) -> None:
     assert [int(row[0]) for row in rollout.rows] == rollout.stored_revisions
 
 
+@pytest.mark.long
 def test_json_has_a_line_for_each_row_with_its_cause_and_its_fields(rollout: Rollout) -> None:
     in_table = [(row[0], row[3]) for row in rollout.rows]
     assert [(str(write["revision"]), str(write["because"] or "-")) for write in rollout.writes][
@@ -86,6 +91,7 @@ def test_json_has_a_line_for_each_row_with_its_cause_and_its_fields(rollout: Rol
     assert (update["user"], update["object"]["kind"], update["event"]) == ("kubernetes-admin", "Deployment", "changed")
 
 
+@pytest.mark.long
 def test_followed_tree_has_each_write_once(rollout: Rollout) -> None:
     def followed_revisions() -> list[int]:
         return sorted(int(row[0]) for row in cells(rollout.followed.read_text()))[: len(rollout.stored_revisions)]
@@ -93,6 +99,7 @@ def test_followed_tree_has_each_write_once(rollout: Rollout) -> None:
     wait_until(lambda: followed_revisions() == rollout.stored_revisions, lambda: str(followed_revisions()))
 
 
+@pytest.mark.long
 def test_tree_names_each_component_and_leads_from_a_pod_to_the_user(rollout: Rollout) -> None:
     authors = {row[2] for row in rollout.rows}
     assert {"controllers/replicaset", "controllers/endpointslice", "scheduler", "kubelet node-0"} <= authors
@@ -101,3 +108,14 @@ def test_tree_names_each_component_and_leads_from_a_pod_to_the_user(rollout: Rol
     pod = next(row for row in rollout.rows if row[4].startswith("pod/"))
     apply = by_revision[by_revision[pod[3]][3]]
     assert apply[2:] == ["kubernetes-admin (kubectl)", "-", "deployment/web", "created"]
+
+
+@pytest.mark.parametrize("format_write", [format_tree_row, format_tree_json])
+@pytest.mark.parametrize(("kind", "is_shown"), [("ConfigMap", True), ("Secret", False)])
+def test_changed_key_of_a_secret_is_named_without_its_value(format_write, kind: str, is_shown: bool) -> None:
+    identity = ObjectIdentity(id=0, kind=kind, api_version="v1", resource=f"{kind.lower()}s", name="db")
+    change = TimelineObjectChange(at_ms=0, revision=2, object=0, type="update")
+    before, after = ({"kind": kind, "data": {"password": value}} for value in ("b2xk", "bmV3"))
+    line = format_write(TreeWrite(VersionWithPredecessor(change, identity, None, before, after), 0, 0))
+    assert "data.password" in line
+    assert ("bmV3" in line) == is_shown
