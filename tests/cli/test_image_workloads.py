@@ -41,12 +41,12 @@ def load(directory: Path, *flags: str) -> Result:
     return CliRunner().invoke(main, ["image", "load", str(directory / "a.tar"), "--root", str(directory), *flags])
 
 
-def test_older_image_is_found_on_a_node_that_kind_has_named(tmp_path, monkeypatch, pod):
-    assert "daemonset/web in namespace default runs an older shop:dev" in load(tmp_path).output
+def why_with_images(subject: dict, pod: dict, directory: Path, monkeypatch):
+    """Return what the images in `directory` make of the answer for a healthy object named web."""
 
     def get(path):
         if path == "web":
-            return {"kind": "DaemonSet"}
+            return subject
         return {"items": [pod] if path.endswith("/pods") else []}
 
     resource = SimpleNamespace(is_namespaced=True, url_path=lambda _namespace, name: name)
@@ -55,11 +55,24 @@ def test_older_image_is_found_on_a_node_that_kind_has_named(tmp_path, monkeypatc
         rest=SimpleNamespace(url=SimpleNamespace(netloc=""), get=get),
         discovery=SimpleNamespace(find_resource=lambda _: resource),
     )
-    monkeypatch.setattr(why_images, "find_local_cluster", lambda _: SimpleNamespace(record=CLUSTER, directory=tmp_path))
+    monkeypatch.setattr(
+        why_images, "find_local_cluster", lambda _: SimpleNamespace(record=CLUSTER, directory=directory)
+    )
     healthy = SimpleNamespace(is_current_problem=False, details=())
-    diagnosis = why_images.with_older_image(healthy, kubectl, "daemonset", "web")
+    return why_images.with_older_image(healthy, kubectl, subject["kind"].lower(), "web")
+
+
+def test_older_image_is_found_on_a_node_that_kind_has_named(tmp_path, monkeypatch, pod):
+    assert "daemonset/web in namespace default runs an older shop:dev" in load(tmp_path).output
+    diagnosis = why_with_images({"kind": "DaemonSet"}, pod, tmp_path, monkeypatch)
     assert isinstance(diagnosis, Diagnosis)
     assert "runs an older image" in diagnosis.cause
+
+
+def test_older_image_is_no_problem_of_another_kind_with_the_same_name(tmp_path, monkeypatch, pod):
+    assert "runs an older shop:dev" in load(tmp_path).output
+    service = {"kind": "Service", "spec": {"selector": {"app": "other"}}}
+    assert not why_with_images(service, pod, tmp_path, monkeypatch).is_current_problem
 
 
 @pytest.mark.parametrize(("node", "advice"), [("ci-control-plane", "rollout restart"), ("joined", "Load the image")])
