@@ -15,7 +15,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from minik8s.cluster.directory import addresses
+from minik8s.cluster.directory import addresses, protected_clusters
+from minik8s.cluster.directory.record_files import JOINED_RECORD, RECORD
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.store.client import AsyncStoreClient, StoreClient, StoreError
 from minik8s.testing.connection_guard import ConnectionGuard, OuterServerRefused
@@ -264,3 +265,18 @@ def test_clients_of_the_store_ask_the_guard_themselves(mock, isolation: Isolatio
     with pytest.raises(StoreError, match="minik8s refused"):
         asyncio.run(delete())
     assert mock.lines == []
+
+
+@pytest.mark.parametrize("is_joined", [False, True])
+def test_cluster_that_the_user_runs_or_has_joined_is_protected(tmp_path: Path, monkeypatch, is_joined: bool) -> None:
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.delenv(protected_clusters.VARIABLE, raising=False)
+    (directory := tmp_path / "minik8s/shop").mkdir(parents=True)
+    (directory / (JOINED_RECORD if is_joined else RECORD)).write_text("{}")
+    isolation = Isolation([], [], None)
+    with closing(isolation.guard):
+        isolation.switch_to({"minik8s"})
+        is_protected = protected_clusters.is_protected(directory)
+        isolation.switch_to(set())
+    assert is_protected
+    assert not protected_clusters.is_protected(directory)
