@@ -20,6 +20,9 @@ class Release:
     def __str__(self) -> str:
         return f"{self.version}-{self.commit[:8]}"
 
+    def is_before(self, *version: int) -> bool:
+        return tuple(map(int, self.version.split("."))) < version
+
     def unpack(self, folder: Path, *paths: str) -> None:
         """Writes these files or folders of the release into `folder`. Skips the test in a clone without history."""
         if not (ROOT / ".git").exists() or (ROOT / ".git/shallow").exists():

@@ -138,7 +138,8 @@ def test_cluster_and_backups_of_a_release_open_whole(release: Release, cluster: 
     cluster.kubectl("create", "configmap", "new")
     if release != RELEASES[0]:  # Its backups are known as this cluster's.
         earlier = shutil.copy(tmp_path / "cluster.backup", tmp_path / f"{cluster.name}-20200101T000000Z.backup")
-        cluster.minik8s("backup", str(tmp_path), "--keep=1", "--no-volumes")
+        same_sort = ["--no-volumes"] if release.is_before(0, 11) else []  # as that release's default
+        cluster.minik8s("backup", str(tmp_path), "--keep=1", *same_sort)
         assert not earlier.exists()
     cluster.down("--delete")
     assert not cluster.directory.exists()

@@ -68,7 +68,8 @@ def test_volumes_snapshots_and_their_backups_of_a_release_open_whole(release: Re
 
     (home / "volumes/pvc-1").mkdir(parents=True)
     write_record(home / "volumes/pvc-1", "folder", 1)
-    volumes.restore_volumes(archive("pack", home / "volumes"), home / "restored")
+    pack = "pack" if release.is_before(0, 11) else "pack_directories"
+    volumes.restore_volumes(archive(pack, home / "volumes"), home / "restored")
     check_records(home / "restored/pvc-1", "folder", 1)
 
     with disk_machine(home) as machine:
