@@ -160,11 +160,13 @@ def own_release() -> str:
 
 def read_state(directory: Path) -> SupervisorState | None:
     """Read the state of the cluster in a directory. Returns None if there is none or it cannot be read."""
+    successor = _read_state_file(directory / SUCCESSOR_FILE)  # first, as it goes after its content is in STATE_FILE
     state = _read_state_file(directory / STATE_FILE)
-    successor = _read_state_file(directory / SUCCESSOR_FILE)
     if state and _is_copied(state, directory):
         return None
-    if state is None or successor is None or not successor.supervisor.is_alive():
+    if state is None or successor is None:
+        return state
+    if successor.supervisor == state.supervisor or not successor.supervisor.is_alive():
         return state
 
     # During an upgrade, the new supervisor knows the state of the tasks that it has taken over.
