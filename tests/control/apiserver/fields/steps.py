@@ -87,9 +87,9 @@ def sequence(steps):
 STEPS = st.lists(st.tuples(st.booleans(), PODS, MANAGERS), min_size=1, max_size=4)
 
 
-def has_emptied_value(document):
-    """Whether an apply has left null for an emptied map. As upstream, applying `{}` again then changes it."""
-    return "null" in json.dumps(document)
+def with_empty_maps(document):
+    """An apply leaves null for a map that it has emptied, and the next one puts `{}` there, as upstream does."""
+    return json.loads(json.dumps(document).replace("null", "{}"))
 
 
 def fields_of(document):

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import given, settings
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, Request
@@ -18,8 +18,8 @@ from tests.control.apiserver.fields.steps import (
     STEPS,
     applied,
     fields_of,
-    has_emptied_value,
     sequence,
+    with_empty_maps,
 )
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
@@ -217,8 +217,10 @@ async def test_apply_without_the_create_permission_creates_nothing():
 @settings(max_examples=60, deadline=None)
 def test_apply_is_idempotent(steps, config, manager):
     once = applied(sequence(steps), config, manager)
-    assume(not has_emptied_value(once[0]))
-    assert applied(once, config, manager) == once
+    twice = applied(once, config, manager)
+    assert with_empty_maps(twice[0]) == with_empty_maps(once[0])
+    assert twice == once or twice[0] != once[0]  # Owners only change with a value.
+    assert applied(twice, config, manager) == twice
 
 
 @given(STEPS, PODS, MANAGERS)

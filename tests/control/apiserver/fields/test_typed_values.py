@@ -1,6 +1,6 @@
 """What a configuration has, merged and found again."""
 
-from hypothesis import assume, given, settings
+from hypothesis import given, settings
 
 from minik8s.control.apiserver.fields import typed_values
 from minik8s.control.apiserver.fields.managed_fields import APPLY, FieldManager
@@ -11,8 +11,8 @@ from tests.control.apiserver.fields.steps import (
     STEPS,
     applied,
     fields_of,
-    has_emptied_value,
     sequence,
+    with_empty_maps,
 )
 
 
@@ -22,5 +22,4 @@ def test_applied_fields_are_set_and_owned(steps, config, manager):
     live, entries = applied(sequence(steps), config, manager)
     mine = [entry["fieldsV1"] for entry in entries if FieldManager(manager, APPLY, "v1").owns_entry(entry)]
     assert mine == ([fields_of(config)] if fields_of(config) else [])
-    assume(not has_emptied_value(live))
-    assert typed_values.merge(POD, live, config) == live
+    assert with_empty_maps(typed_values.merge(POD, live, config)) == with_empty_maps(live)
