@@ -5,6 +5,7 @@ data:
   server.mjs: |
     import { open, readFile } from "node:fs/promises";
     import { createServer } from "node:http";
+    import { availableParallelism } from "node:os";
     import { text } from "node:stream/consumers";
 
     const token = await readFile("/secrets/token", "utf8");
@@ -16,7 +17,7 @@ data:
         await journal.sync();
       }
       const values = (await readFile("/data/journal", "utf8")).split("\n");
-      response.end(JSON.stringify({ limit: process.constrainedMemory(), values }));
+      response.end(JSON.stringify({ limit: process.constrainedMemory(), cores: availableParallelism(), values }));
     }).listen(3000);
     process.on("SIGTERM", () => server.close());
 ---
