@@ -1,4 +1,4 @@
-"""Our API server accepts, refuses, prunes and defaults as kube-apiserver 1.34.3 did for the generated schemas."""
+"""Our API server accepts, refuses, prunes and defaults as kube-apiserver 1.37.3 did for the generated schemas."""
 
 import json
 

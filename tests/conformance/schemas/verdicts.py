@@ -105,10 +105,7 @@ def record(exchanges: dict[str, list[Exchange]]) -> None:
 
 
 def is_known_difference(case, exchange, expected):
-    _, request, status, response = exchange
-    has_range = "format int32" in case.name or "format float" in case.name
-    if has_range and status == 422 and "Checked value must be of type" in response["message"]:
-        return True  # Kubernetes 1.36 checks these ranges; 1.34 does not.
+    _, request, status, _ = exchange
     has_rule = "transition rule" in case.name or "optionalOldSelf" in case.name
     return has_rule and status < 300 and expected == "422" and "4.0" in json.dumps(request)  # Upstream's rules fail.
 

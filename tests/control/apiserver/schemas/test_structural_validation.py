@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.control.apiserver.schemas.schema_validation import check_schema
 from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
 
 
@@ -51,3 +52,10 @@ def test_non_structural_crd_schema_is_rejected(schema, expected):
     assert bool(found) == bool(expected), found
     if expected:
         assert any(expected in error for error in found), found
+
+
+@pytest.mark.parametrize("keyword", [{"example": {"name": "a"}}, {"externalDocs": {"url": "https://example.com"}}])
+def test_metadata_has_no_documentation_unless_the_schema_is_stored_already(keyword):
+    schema = {"type": "object", "properties": {"metadata": {"type": "object"} | keyword}}
+    assert [cause.field for cause in check_schema(schema, "s", has_status=False)] == ["s.properties[metadata]"]
+    assert check_schema(schema, "s", has_status=False, is_known=True) == []

@@ -67,7 +67,8 @@ def check_schema(schema: Any, path: str, *, has_status: bool, is_known: bool = F
 
 def _subschema_errors(parts: list[Subschema], path: str, *, is_known: bool) -> list[Cause]:
     """Returns the errors in the structure, the defaults, the keywords and the rules of a schema."""
-    structure_or_default_causes = structure_errors(parts) or list(default_errors(parts))
+    structure_causes = [] if is_known else structure_errors(parts)  # An earlier release may have allowed more.
+    structure_or_default_causes = structure_causes or list(default_errors(parts))
     ordered_parts = inner_first(parts)
     keyword_causes, faulty_parts = _check_keywords(ordered_parts)
     if structure_or_default_causes:

@@ -91,7 +91,7 @@ def _root_errors(schema: Document, path: str) -> Iterator[Cause]:
     if has_keyword(schema, "additionalProperties"):
         yield forbidden(f"{path}.additionalProperties", "must not be used at the root")
     metadata = (schema.get("properties") or {}).get("metadata") or {}
-    other_keywords = metadata.keys() - {"type", "default", "example", "externalDocs", "properties"}
+    other_keywords = metadata.keys() - {"type", "default", "properties"}
     other_fields = set(metadata.get("properties") or ()) - {"name", "generateName"}
     if other_fields or any(has_keyword(metadata, keyword) for keyword in other_keywords):
         why = "must not specify anything other than name and generateName, but metadata is implicitly specified"
