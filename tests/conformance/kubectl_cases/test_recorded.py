@@ -1,4 +1,4 @@
-"""Generated cases give the answers that `compare` has recorded: patches from Kubernetes 1.37.3, others from 1.34.3."""
+"""Generated cases give the answers that `compare` has recorded from Kubernetes 1.37.3."""
 
 import json
 from typing import Any

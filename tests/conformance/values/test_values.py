@@ -1,4 +1,4 @@
-"""Selectors, values and manifests mean what they mean to kube-apiserver 1.37.3 and kubectl 1.34.3 (`record`)."""
+"""Selectors, values and manifests mean what they mean to kube-apiserver and kubectl 1.37.3 (`record`)."""
 
 import json
 from pathlib import Path
