@@ -73,7 +73,10 @@ class Table:
             only_for = "node" if line.startswith("fib saddr") else "pod" if re.match("ip6? saddr", line) else client
             if only_for != client:
                 continue
-            yield from re.findall(r"dnat (?:ip6? )?to (\S+)", line)
+            if "dnat" in line and " map " in line:  # It chooses among `NUMBER : IP . PORT`.
+                yield from (join_host_port(ip, int(port)) for ip, port in re.findall(r" : (\S+) \. (\d+)", line))
+            else:
+                yield from re.findall(r"dnat (?:ip6? )?to (\S+)", line)
             if targets := re.findall(r"goto ([^\s,]+)", line):
                 for target in targets:
                     yield from self._follow(target, client)
@@ -145,6 +148,7 @@ def main(program: str, count: str) -> None:
     flags = [f"--master={serve_api(cases)}", "--proxy-mode=nftables", "--hostname-override=n1"]
     flags += [f"--cluster-cidr={','.join(POD_CIDRS.values())}", "--oom-score-adj=0"]
     flags += ["--conntrack-max-per-core=0"]  # The size of the table is a setting of the whole machine.
+    flags += ["--feature-gates=WatchListClient=false"]  # `serve_api` has only plain lists.
     with subprocess.Popen([program, *flags], stdout=sys.stderr) as proxy:
         try:
             while not _has_synced():

@@ -11,7 +11,7 @@ from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketSource, packet_rules
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, RuleRenderer, ServiceFrontend
 from minik8s.node.proxy.traffic_policy import node_sets_for_single_node
-from tests.conformance.kube_proxy.services import NODE, UDP_TARGET_PORT, Case, Document, generate
+from tests.conformance.kube_proxy.services import NODE, NODE_IPS, UDP_TARGET_PORT, Case, Document, generate
 
 ANSWERS = Path(__file__).with_name("answers.jsonl")
 CLIENTS = {
@@ -37,7 +37,7 @@ def kept_flows(case: Case, frontend: ServiceFrontend, rule: FrontendRule, answer
     is_served = any(endpoint["conditions"]["serving"] is not False for endpoint in endpoints)
     new = {*answer["new"], *answer.get("pod", ())}
     get_new_flows = {pod for pod in pods if str(ServiceEndpoint(pod, UDP_TARGET_PORT)) in new}
-    return ours, get_new_flows.union(answer["kept"] if is_served else ())
+    return ours, get_new_flows.union(answer["kept"] if is_served or frontend.ip not in NODE_IPS.values() else ())
 
 
 def differences(case: Case, answer: Document) -> list[str]:
