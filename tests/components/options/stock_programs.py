@@ -9,6 +9,12 @@ from pathlib import Path
 
 RECORDING = Path(__file__).with_name("stock_flags.txt")
 PROGRAMS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-proxy", "kube-scheduler", "kubelet")
+# Builds from OpenShift's copy of the source have these, too.
+_NOT_UPSTREAM = {
+    "max-housekeeping-interval",
+    "send-retry-after-while-not-ready-once",
+    "unsupported-kube-api-over-localhost",
+}
 
 
 def _output(*command: str) -> str:
@@ -22,7 +28,7 @@ def version_of(program: str) -> str:
 def flags_of(program: str) -> set[str]:
     """Returns the long names, without dashes."""
     pattern = r"(?m)^  --?([a-z][\w-]+)" if program == "etcd" else r"(?m)^ {2,6}(?:-\w, )?--([\w-]+)"
-    return set(re.findall(pattern, _output(program, "--help"))) - {"help"}
+    return set(re.findall(pattern, _output(program, "--help"))) - {"help"} - _NOT_UPSTREAM
 
 
 def recorded_flags() -> dict[str, set[str]]:

@@ -53,13 +53,13 @@ IN_HELP = {
         http2-max-streams-per-connection kubelet-preferred-address-types kubelet-timeout kubernetes-service-node-port
         lease-reuse-duration-seconds livez-grace-period log-flush-frequency log-json-info-buffer-size
         log-json-split-stream log-text-info-buffer-size log-text-split-stream logging-format
-        max-connection-bytes-per-sec min-request-timeout peer-advertise-ip peer-advertise-port peer-ca-file
-        permit-address-sharing permit-port-sharing profiling runtime-config runtime-config-emulation-forward-compatible
-        service-account-extend-token-expiration service-account-lookup service-account-signing-endpoint
-        show-hidden-metrics-for-version shutdown-send-retry-after shutdown-watch-termination-grace-period
-        storage-backend storage-initialization-timeout storage-media-type strict-transport-security-directives
-        tls-cipher-suites tls-min-version tls-sni-cert-key tracing-config-file v version vmodule watch-cache
-        watch-cache-sizes
+        max-connection-bytes-per-sec min-compatibility-version min-request-timeout peer-advertise-ip peer-advertise-port
+        peer-ca-file permit-address-sharing permit-port-sharing profiling runtime-config
+        runtime-config-emulation-forward-compatible service-account-extend-token-expiration service-account-lookup
+        service-account-signing-endpoint show-hidden-metrics-for-version shutdown-send-retry-after
+        shutdown-watch-termination-grace-period storage-backend storage-initialization-timeout storage-media-type
+        strict-transport-security-directives tls-cipher-suites tls-curve-preferences tls-min-version tls-sni-cert-key
+        tracing-config-file v version vmodule watch-cache watch-cache-sizes
     """,
     "kube-controller-manager": """
         allocate-node-cidrs allow-metric-labels allow-metric-labels-manifest attach-detach-reconcile-sync-period
@@ -71,20 +71,21 @@ IN_HELP = {
         cluster-signing-kubelet-client-cert-file cluster-signing-kubelet-client-key-file
         cluster-signing-kubelet-serving-cert-file cluster-signing-kubelet-serving-key-file
         cluster-signing-legacy-unknown-cert-file cluster-signing-legacy-unknown-key-file concurrent-cron-job-syncs
-        concurrent-daemonset-syncs concurrent-deployment-syncs concurrent-endpoint-syncs
-        concurrent-ephemeralvolume-syncs concurrent-gc-syncs concurrent-horizontal-pod-autoscaler-syncs
-        concurrent-job-syncs concurrent-namespace-syncs concurrent-rc-syncs concurrent-replicaset-syncs
-        concurrent-resource-quota-syncs concurrent-service-endpoint-syncs concurrent-service-syncs
-        concurrent-serviceaccount-token-syncs concurrent-statefulset-syncs concurrent-ttl-after-finished-syncs
-        concurrent-validating-admission-policy-status-syncs configure-cloud-routes contention-profiling
-        controller-start-interval disable-attach-detach-reconcile-sync disable-force-detach-on-timeout
-        disable-http2-serving disabled-metrics emulated-version enable-dynamic-provisioning enable-garbage-collector
-        enable-hostpath-provisioner enable-leader-migration endpoint-updates-batch-period
-        endpointslice-updates-batch-period external-cloud-volume-plugin flex-volume-plugin-dir
-        http2-max-streams-per-connection kube-api-burst kube-api-content-type kube-api-qps kubeconfig
-        leader-elect-resource-lock leader-elect-resource-name leader-elect-resource-namespace leader-migration-config
-        legacy-service-account-token-clean-up-period log-flush-frequency log-json-info-buffer-size log-json-split-stream
-        log-text-info-buffer-size log-text-split-stream logging-format master max-endpoints-per-slice min-resync-period
+        concurrent-daemonset-syncs concurrent-deployment-syncs concurrent-device-taint-eviction-syncs
+        concurrent-disruption-syncs concurrent-endpoint-syncs concurrent-ephemeralvolume-syncs concurrent-gc-syncs
+        concurrent-horizontal-pod-autoscaler-syncs concurrent-job-syncs concurrent-namespace-syncs concurrent-rc-syncs
+        concurrent-replicaset-syncs concurrent-resource-quota-syncs concurrent-resourceclaim-syncs
+        concurrent-service-endpoint-syncs concurrent-serviceaccount-token-syncs concurrent-statefulset-syncs
+        concurrent-ttl-after-finished-syncs concurrent-validating-admission-policy-status-syncs configure-cloud-routes
+        contention-profiling controller-shutdown-timeout controller-start-interval disable-attach-detach-reconcile-sync
+        disable-force-detach-on-timeout disable-http2-serving disabled-metrics emulated-version
+        enable-dynamic-provisioning enable-garbage-collector enable-hostpath-provisioner enable-leader-migration
+        endpoint-updates-batch-period endpointslice-updates-batch-period external-cloud-volume-plugin
+        flex-volume-plugin-dir http2-max-streams-per-connection kube-api-burst kube-api-content-type kube-api-qps
+        kubeconfig leader-elect-resource-lock leader-elect-resource-name leader-elect-resource-namespace
+        leader-migration-config legacy-service-account-token-clean-up-period log-flush-frequency
+        log-json-info-buffer-size log-json-split-stream log-text-info-buffer-size log-text-split-stream logging-format
+        master max-endpoints-per-slice min-compatibility-version min-resync-period
         mirroring-concurrent-service-endpoint-syncs mirroring-endpointslice-updates-batch-period
         mirroring-max-endpoints-per-subset namespace-sync-period node-cidr-mask-size-ipv4 node-monitor-period
         node-startup-grace-period permit-address-sharing permit-port-sharing profiling pv-recycler-increment-timeout-nfs
@@ -93,8 +94,8 @@ IN_HELP = {
         requestheader-allowed-names requestheader-client-ca-file requestheader-extra-headers-prefix
         requestheader-group-headers requestheader-uid-headers requestheader-username-headers resource-quota-sync-period
         route-reconciliation-period secure-port service-cluster-ip-range show-hidden-metrics-for-version
-        terminated-pod-gc-threshold tls-cert-file tls-cipher-suites tls-min-version tls-private-key-file
-        tls-sni-cert-key use-service-account-credentials v version vmodule
+        terminated-pod-gc-threshold tls-cert-file tls-cipher-suites tls-curve-preferences tls-min-version
+        tls-private-key-file tls-sni-cert-key use-service-account-credentials v version vmodule
     """,
     "kube-scheduler": """
         allow-metric-labels allow-metric-labels-manifest authentication-kubeconfig authentication-skip-lookup
@@ -104,49 +105,44 @@ IN_HELP = {
         emulated-version http2-max-streams-per-connection kube-api-burst kube-api-content-type kube-api-qps kubeconfig
         leader-elect-resource-lock leader-elect-resource-name leader-elect-resource-namespace log-flush-frequency
         log-json-info-buffer-size log-json-split-stream log-text-info-buffer-size log-text-split-stream logging-format
-        master permit-address-sharing permit-port-sharing pod-max-in-unschedulable-pods-duration profiling
-        requestheader-allowed-names requestheader-client-ca-file requestheader-extra-headers-prefix
-        requestheader-group-headers requestheader-uid-headers requestheader-username-headers secure-port
-        show-hidden-metrics-for-version tls-cert-file tls-cipher-suites tls-min-version tls-private-key-file
-        tls-sni-cert-key v version vmodule write-config-to
+        master min-compatibility-version permit-address-sharing permit-port-sharing
+        pod-max-in-unschedulable-pods-duration profiling requestheader-allowed-names requestheader-client-ca-file
+        requestheader-extra-headers-prefix requestheader-group-headers requestheader-uid-headers
+        requestheader-username-headers secure-port show-hidden-metrics-for-version tls-cert-file tls-cipher-suites
+        tls-curve-preferences tls-min-version tls-private-key-file tls-sni-cert-key v version vmodule write-config-to
     """,
     "kubelet": """
-        address anonymous-auth application-metrics-count-limit authentication-token-webhook
-        authentication-token-webhook-cache-ttl authorization-mode authorization-webhook-cache-authorized-ttl
-        authorization-webhook-cache-unauthorized-ttl boot-id-file bootstrap-kubeconfig cert-dir config config-dir
-        container-hints containerd containerd-namespace contention-profiling cpu-cfs-quota cpu-cfs-quota-period
-        cpu-manager-policy cpu-manager-policy-options cpu-manager-reconcile-period enable-controller-attach-detach
-        enable-debugging-handlers enable-load-reader enable-server enforce-node-allocatable event-burst event-qps
-        event-storage-age-limit event-storage-event-limit eviction-minimum-reclaim exit-on-lock-contention
-        experimental-allocatable-ignore-eviction experimental-mounter-path fail-cgroupv1 fail-swap-on
-        file-check-frequency global-housekeeping-interval hairpin-mode healthz-bind-address healthz-port
-        housekeeping-interval http-check-frequency image-credential-provider-bin-dir image-credential-provider-config
-        image-service-endpoint kernel-memcg-notification kube-api-burst kube-api-content-type kube-api-qps kube-reserved
-        kube-reserved-cgroup kubeconfig kubelet-cgroups local-storage-capacity-isolation lock-file log-cadvisor-usage
-        log-flush-frequency log-json-info-buffer-size log-json-split-stream log-text-info-buffer-size
-        log-text-split-stream logging-format machine-id-file make-iptables-util-chains manifest-url manifest-url-header
-        max-open-files max-pods maximum-dead-containers maximum-dead-containers-per-container memory-manager-policy
-        minimum-container-ttl-duration minimum-image-ttl-duration node-status-max-images node-status-update-frequency
-        oom-score-adj pod-infra-container-image pods-per-core protect-kernel-defaults provider-id
-        qos-reserved read-only-port register-node register-with-taints registry-burst registry-qps reserved-cpus
-        reserved-memory runonce runtime-cgroups runtime-request-timeout seccomp-default serialize-image-pulls
-        storage-driver-buffer-duration storage-driver-db storage-driver-host storage-driver-password
-        storage-driver-secure storage-driver-table storage-driver-user streaming-connection-idle-timeout system-cgroups
-        system-reserved system-reserved-cgroup tls-cipher-suites tls-min-version topology-manager-policy
-        topology-manager-policy-options topology-manager-scope v version vmodule volume-plugin-dir
-        volume-stats-agg-period
+        address anonymous-auth authentication-token-webhook authentication-token-webhook-cache-ttl authorization-mode
+        authorization-webhook-cache-authorized-ttl authorization-webhook-cache-unauthorized-ttl bootstrap-kubeconfig
+        cert-dir config config-dir contention-profiling cpu-cfs-quota cpu-cfs-quota-period cpu-manager-policy
+        cpu-manager-policy-options cpu-manager-reconcile-period enable-controller-attach-detach
+        enable-debugging-handlers enable-server enforce-node-allocatable event-burst event-qps eviction-minimum-reclaim
+        exit-on-lock-contention experimental-allocatable-ignore-eviction experimental-mounter-path fail-cgroupv1
+        fail-swap-on file-check-frequency hairpin-mode healthz-bind-address healthz-port housekeeping-interval
+        http-check-frequency image-credential-provider-bin-dir image-credential-provider-config image-service-endpoint
+        kernel-memcg-notification kube-api-burst kube-api-content-type kube-api-qps kube-reserved kube-reserved-cgroup
+        kubeconfig kubelet-cgroups local-storage-capacity-isolation lock-file log-flush-frequency
+        log-json-info-buffer-size log-json-split-stream log-text-info-buffer-size log-text-split-stream logging-format
+        make-iptables-util-chains manifest-url manifest-url-header max-open-files max-pods maximum-dead-containers
+        maximum-dead-containers-per-container memory-manager-policy minimum-container-ttl-duration
+        minimum-image-ttl-duration node-status-max-images node-status-update-frequency oom-score-adj pods-per-core
+        protect-kernel-defaults provider-id qos-reserved read-only-port register-node register-with-taints
+        registry-burst registry-qps reserved-cpus reserved-memory runonce runtime-cgroups runtime-request-timeout
+        seccomp-default serialize-image-pulls streaming-connection-idle-timeout system-cgroups system-reserved
+        system-reserved-cgroup tls-cipher-suites tls-min-version topology-manager-policy topology-manager-policy-options
+        topology-manager-scope v version vmodule volume-plugin-dir volume-stats-agg-period
     """,
     "kube-proxy": """
-        bind-address bind-address-hard-fail boot-id-file cleanup config config-sync-period conntrack-max-per-core
-        conntrack-min conntrack-tcp-be-liberal conntrack-tcp-timeout-close-wait conntrack-tcp-timeout-established
+        bind-address bind-address-hard-fail cleanup config config-sync-period conntrack-max-per-core conntrack-min
+        conntrack-tcp-be-liberal conntrack-tcp-timeout-close-wait conntrack-tcp-timeout-established
         conntrack-udp-timeout conntrack-udp-timeout-stream detect-local-mode healthz-bind-address init-only
         iptables-localhost-nodeports iptables-masquerade-bit iptables-min-sync-period iptables-sync-period
         ipvs-exclude-cidrs ipvs-min-sync-period ipvs-scheduler ipvs-strict-arp ipvs-sync-period ipvs-tcp-timeout
         ipvs-tcpfin-timeout ipvs-udp-timeout kube-api-burst kube-api-content-type kube-api-qps kubeconfig
         log-flush-frequency log-json-info-buffer-size log-json-split-stream log-text-info-buffer-size
-        log-text-split-stream logging-format machine-id-file masquerade-all master metrics-bind-address
-        nodeport-addresses oom-score-adj pod-bridge-interface pod-interface-name-prefix profiling
-        show-hidden-metrics-for-version v version vmodule write-config-to
+        log-text-split-stream logging-format masquerade-all master metrics-bind-address nodeport-addresses oom-score-adj
+        pod-bridge-interface pod-interface-name-prefix profiling show-hidden-metrics-for-version v version vmodule
+        write-config-to
     """,
 }
 """What the `--help` of the stock programs lists. A test compares it with them."""
@@ -157,15 +153,9 @@ IN_SOURCE = {
     """,
     "kube-apiserver": """
         apiserver-count audit-webhook-batch-initial-backoff default-watch-cache-size kubelet-port kubelet-read-only-port
-        min-compatibility-version tls-curve-preferences
     """,
     "kube-controller-manager": """
-        allow-untagged-cloud concurrent-device-taint-eviction-syncs concurrent-disruption-syncs
-        concurrent-resourceclaim-syncs controller-shutdown-timeout min-compatibility-version node-sync-period
-        tls-curve-preferences
-    """,
-    "kube-scheduler": """
-        min-compatibility-version tls-curve-preferences
+        allow-untagged-cloud node-sync-period
     """,
     "kube-proxy": """
         healthz-port metrics-port
