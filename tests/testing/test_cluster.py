@@ -10,6 +10,7 @@ import pytest
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.engine_choice import choose_engine
+from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.machine.facts import collect_machine_facts
 from minik8s.testing import cluster
 
@@ -91,3 +92,13 @@ def test_engine_auto_is_the_one_that_up_chooses(monkeypatch: pytest.MonkeyPatch)
     chosen = choose_engine(collect_machine_facts(tries_container=True)).engine
     with pytest.raises(ClusterError, match=f"would start {chosen}"):
         cluster.Cluster(engine="auto").__enter__()
+
+
+@pytest.mark.long
+def test_supervisor_of_a_cluster_with_networks_runs_the_next_cluster() -> None:
+    supervisors = []
+    for _ in range(2):
+        with cluster.Cluster(stores=1, apiservers=1, nodes=1) as small:
+            assert small.record.has_networks
+            supervisors.append(read_state(small.directory).supervisor)
+    assert supervisors[0] == supervisors[1]

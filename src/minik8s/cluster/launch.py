@@ -252,7 +252,7 @@ class ClusterLauncher:
             elif cluster.kind_nodes and not cluster.has_own_files:
                 mark_files_of_nodes(directory)
             supervisor.stdin.write(msgspec.json.encode(plan) + b"\n")
-            if keep_supervisor and not cluster.has_networks:  # Otherwise it is in namespaces.
+            if keep_supervisor:
                 supervisor.stdin.flush()
             else:
                 supervisor.stdin.close()
