@@ -20,6 +20,7 @@ from pathlib import Path
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.processes.process_identity import child_pids, cpu_s, memory_kib
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.kit.machine.network_trial import try_networks
 from minik8s.testing import Cluster, kubectl_fork_server
 from tests.bench import reference
 from tests.helpers.waiting import wait_until
@@ -36,6 +37,7 @@ def ours(idle_s: float, *, is_next: bool = False, **size: object) -> Figures:
     if not is_next:
         supervisor_pool.dismiss()
         kubectl_fork_server.dismiss()
+        try_networks.cache_clear()
     begun_s = time.monotonic()
     with Cluster(**size) as cluster, cluster.namespace() as namespace:  # type: ignore[arg-type]
         ready_s = time.monotonic() - begun_s
