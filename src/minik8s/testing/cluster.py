@@ -174,6 +174,7 @@ class Cluster(FaultInjection):
                 entered.callback(_copy_logs, directory, _create_logs_folder(self._logs_dir / name))
             entered.callback(warn_of_crashes, directory)
 
+            supervisor_pool.prestart_supervisor()  # It imports its modules while this process examines the machine.
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             settings = self._requested_settings(name, directory, _TEST_CLUSTER_CONFIG)
             launch, supervisor = self._start(directory, settings, is_temporary=True)

@@ -1,5 +1,6 @@
 """A supervisor for one cluster after another."""
 
+import os
 import signal
 import subprocess
 import threading
@@ -71,6 +72,16 @@ def test_supervisor_stopped_by_another_thread_is_not_reused(tmp_path, monkeypatc
         taken = supervisor_pool.acquire_supervisor(tmp_path)
         assert taken is None or taken.returncode is None
         spare.kill()
+
+
+def test_no_supervisor_is_prepared_if_the_pool_has_one(monkeypatch) -> None:
+    with subprocess.Popen(["sleep", "60"], env=os.environ) as spare:
+        monkeypatch.setattr(supervisor_pool, "_spares", [(spare, threading.current_thread())])
+        try:
+            supervisor_pool.prestart_supervisor()
+            assert [process for process, _ in supervisor_pool._spares] == [spare]
+        finally:
+            supervisor_pool.dismiss()
 
 
 @pytest.mark.long

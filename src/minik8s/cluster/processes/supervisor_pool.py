@@ -52,10 +52,11 @@ _spares: list[tuple[subprocess.Popen[bytes], threading.Thread]] = []
 
 
 def prestart_supervisor() -> None:
-    """Start a supervisor for the cluster that this thread will start next."""
-    # Until it has a log, its output is stored in memory. It copies it to the log.
-    with os.fdopen(system_calls.memfd_create("supervisor"), "r+b") as output:
-        process = start_supervisor(FIRST_IMPORTS, output, cwd=Path("/"))
+    """Start a supervisor for the cluster that this thread will start next, unless the pool has one for it."""
+    if (process := _take_spare()) is None:
+        # Until it has a log, its output is stored in memory. It copies it to the log.
+        with os.fdopen(system_calls.memfd_create("supervisor"), "r+b") as output:
+            process = start_supervisor(FIRST_IMPORTS, output, cwd=Path("/"))
     _spares.append((process, threading.current_thread()))
 
 
@@ -63,18 +64,10 @@ def acquire_supervisor(directory: Path) -> subprocess.Popen[bytes]:
     """Return a supervisor for the cluster in `directory`: one from the pool that this thread started in the same
     environment, or a new one.
     """
-    for spare in list(_spares):
-        process, starter = spare
-        if starter is not threading.current_thread():
-            continue
-        with suppress(ValueError):  # Another thread has just removed it.
-            _spares.remove(spare)  # From here on, no other thread can end it.
-            if process.poll() is None:
-                if _has_our_environment(process.pid):
-                    supervisor_state.create_state_directories(directory)
-                    return process
-                _spares.append(spare)  # It does not suit this cluster, so it stays in the pool.
-    return supervisor_state.spawn_supervisor(directory, FIRST_IMPORTS)
+    if (process := _take_spare()) is None:
+        return supervisor_state.spawn_supervisor(directory, FIRST_IMPORTS)
+    supervisor_state.create_state_directories(directory)
+    return process
 
 
 def release_supervisor(supervisor: subprocess.Popen[bytes], directory: Path, starter: threading.Thread) -> None:
@@ -99,6 +92,21 @@ def dismiss() -> None:
         supervisor, _ = _spares.pop()
         with supervisor:  # This also closes its input.
             supervisor.kill()
+
+
+def _take_spare() -> subprocess.Popen[bytes] | None:
+    """Remove a supervisor from the pool that this thread started in the same environment, if there is one."""
+    for spare in list(_spares):
+        process, starter = spare
+        if starter is not threading.current_thread():
+            continue
+        with suppress(ValueError):  # Another thread has just removed it.
+            _spares.remove(spare)  # From here on, no other thread can end it.
+            if process.poll() is None:
+                if _has_our_environment(process.pid):
+                    return process
+                _spares.append(spare)  # It does not suit this cluster, so it stays in the pool.
+    return None
 
 
 def _has_our_environment(pid: int) -> bool:
