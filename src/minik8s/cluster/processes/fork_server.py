@@ -49,15 +49,18 @@ def can_use_fork_server(plan: SupervisorPlan) -> bool:
 class ForkServer:
     """The supervisor's connection to its fork server. The supervisor must adopt orphans (PR_SET_CHILD_SUBREAPER)."""
 
-    def __init__(self) -> None:
-        """Start the fork server. It must not inherit the locks of a cluster."""
+    def __init__(self, first_task: SupervisedTask) -> None:
+        """Start the fork server. It must not inherit the locks of a cluster.
+
+        It imports the modules of `first_task` at once, while the supervisor creates the cluster's namespaces.
+        """
         self._requests, server_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         supervisor_pid = os.getpid()
         gc.freeze()  # Otherwise the garbage collector would write to the shared pages, and so copy them.
         self.pid = os.fork()
         if self.pid == 0:
             self._requests.close()
-            _serve_fork_requests(server_end, supervisor_pid)
+            _serve_fork_requests(server_end, supervisor_pid, first_task)
         server_end.close()
         self.fd = self._requests.fileno()
 
@@ -83,11 +86,12 @@ class ForkServer:
                 os.waitpid(self.pid, 0)
 
 
-def _serve_fork_requests(requests: socket.socket, supervisor_pid: int) -> NoReturn:
+def _serve_fork_requests(requests: socket.socket, supervisor_pid: int, first_task: SupervisedTask) -> NoReturn:
     """Fork processes until the supervisor ends."""
     try:
         prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
         set_process_name("forkserver")
+        preload_modules([first_task.module, *first_task.imports])
         while os.getppid() == supervisor_pid and (text := requests.recv(_REQUEST_BYTES_MAX)):
             request = msgspec.json.decode(text, type=ForkRequest)
             preload_modules([request.task.module, *request.task.imports])

@@ -531,7 +531,7 @@ def main() -> int:
         try:
             _enter_cluster_directory(Path(plan.directory))
             if fork_server is None and can_use_fork_server(plan):
-                fork_server = ForkServer()
+                fork_server = ForkServer(next(task for task in plan.tasks if task.uses_fork_server))
             Supervisor(plan, parent, fork_server).run()
         except (StartError, OSError) as error:
             log.error("cannot supervise", directory=plan.directory, error=str(error))
