@@ -46,8 +46,8 @@ Example:
     show_default=True,
     help="What carries outgoing traffic. `pasta` and `slirp4netns`: that program, or this process if the "
     "program does not work; both are refused without --link-cidr. `own`: this process, which cannot carry ping. "
-    "`auto`: with --link-cidr, the first of the two programs that works; otherwise this process. DNS queries always "
-    "use this process.",
+    "`auto`: with --link-cidr, the first of the two programs that works; otherwise this process. Queries to "
+    "--nameserver always use this process.",
 )
 @click.option(
     "--link-cidr",
@@ -74,7 +74,7 @@ Example:
     "--nameserver",
     type=IPv4Address,
     metavar="IP",
-    help="IPv4 address whose TCP port 53 leads to this machine's name servers.  [default: none]",
+    help="IPv4 address whose port 53 leads to this machine's name servers.  [default: none]",
 )
 @click.option(
     "--cluster-link",

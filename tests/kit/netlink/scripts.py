@@ -71,8 +71,8 @@ def _namespaces() -> list[str]:
 
 
 def _egress() -> list[str]:
-    rules = udp_catch_all._RULES + udp_catch_all._MACHINE_RULE
-    return [_namespaces()[0], rules.format(ip="10.5.253.2", port=7), holding_rules("host", ("10.5.253.2", 7))]
+    rules = udp_catch_all.catching_rules(7, machine_ip="10.5.253.2", nameserver="10.5.253.2")
+    return [_namespaces()[0], rules, holding_rules("host", ("10.5.253.2", 7))]
 
 
 CASES: dict[str, Callable[[], list[str]]] = {

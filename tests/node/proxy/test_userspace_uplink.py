@@ -11,7 +11,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -77,10 +77,10 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
 def _world(machine: int) -> Iterator[None]:
     """Somebody out there who says "you said …", over TCP and UDP."""
 
-    def listen() -> tuple[socket.socket, socket.socket]:
+    def listen(port: int) -> socket.socket:
         datagrams = socket.socket(type=socket.SOCK_DGRAM)
-        datagrams.bind((WORLD, 7))
-        return socket.create_server(("", 7)), datagrams
+        datagrams.bind((WORLD, port))
+        return datagrams
 
     def answer_streams() -> None:
         with suppress(OSError):
@@ -88,18 +88,20 @@ def _world(machine: int) -> Iterator[None]:
                 with streams.accept()[0] as client:
                     client.sendall(b"you said " + client.recv(100))
 
-    def answer_datagrams() -> None:
+    def answer_datagrams(datagrams: socket.socket) -> None:
         while True:
             data, client = datagrams.recvfrom(100)
             if not client:  # It was shut down.
                 return
             datagrams.sendto(b"you said " + data, client)
 
-    streams, datagrams = call_in_network_namespace(machine, listen)
-    for answer in (answer_streams, answer_datagrams):
-        threading.Thread(target=answer, daemon=True).start()
+    streams = call_in_network_namespace(machine, lambda: socket.create_server(("", 7)))
+    threading.Thread(target=answer_streams, daemon=True).start()
+    udp_servers = call_in_network_namespace(machine, lambda: [listen(7), listen(53)])
+    for server in udp_servers:
+        threading.Thread(target=answer_datagrams, args=(server,), daemon=True).start()
     yield
-    for listener in (streams, datagrams):
+    for listener in (streams, *udp_servers):
         with suppress(OSError):
             listener.shutdown(socket.SHUT_RDWR)
         listener.close()
@@ -151,13 +153,13 @@ class Networks:
         for pid in (self.first(), *self.carriers()):
             os.kill(pid, signal.SIGKILL)
 
-    def ask(self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0) -> bytes:
+    def ask(self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0, port: int = 7) -> bytes:
         """The world, from the cluster's network or that of one of its processes."""
 
         def exchange() -> bytes:
             with socket.socket(type=kind) as client, suppress(OSError):
                 client.settimeout(2)
-                client.connect((ip, 7))
+                client.connect((ip, port))
                 client.sendall(b"hello")
                 return client.recv(100)
             return b""
@@ -180,6 +182,7 @@ def plan(directory: Path, way: str) -> SupervisorPlan:
     gate = directory / "run/gate.sock"
     flags = {"gate": gate, "port": 7070, "health-port": 7071, "link-cidr": egress_link_cidr(cluster), "way": way}
     flags["machine-address"] = cluster.machine_ip
+    flags["nameserver"] = egress_link_addresses(cluster)[1]
     arguments = [f"--{name}={value}" for name, value in flags.items()]
     return SupervisorPlan(
         directory=str(directory),
@@ -232,6 +235,8 @@ def test_egress_works_with_each_helper_and_after_it_is_killed(
             for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
                 wait_until(lambda kind=kind: made.ask(kind) == b"you said hello", f"an answer by {way}: {kind}")
                 wait_until(lambda kind=kind: made.ask(kind, MACHINE) == b"you said hello", f"the machine: {way} {kind}")
+            query = functools.partial(made.ask, socket.SOCK_DGRAM, port=53)
+            wait_until(lambda query=query: query() == b"you said hello", f"the name server that was asked, by {way}")
             # Registries of this machine are asked so.
             answer = functools.partial(made.ask, socket.SOCK_STREAM, "127.0.0.1", pid=made.first())
             wait_until(lambda answer=answer: answer() == b"you said hello", "an answer of this machine")
@@ -239,6 +244,30 @@ def test_egress_works_with_each_helper_and_after_it_is_killed(
         carriers = made.carriers()
         os.kill(made.supervisor, signal.SIGKILL)
         wait_until(lambda: not any(map(find_process, carriers)), "the last carrier to end with the supervisor")
+
+
+def test_datagrams_for_the_machine_follow_it_to_another_network(machine: int, directory: Path) -> None:
+    def move_to(ip: str) -> None:
+        line = ["nsenter", f"--target={machine}", "--net", "ip", "route", "replace", "default", "via", "198.18.0.1"]
+        subprocess.run([*line, "src", ip], check=True)
+
+    def create_socket() -> socket.socket:
+        return socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+
+    def arrives_at(server: socket.socket) -> bool:
+        client.sendto(b"metric", (MACHINE, 8125))
+        with suppress(BlockingIOError):
+            return server.recv(100) == b"metric"
+        return False
+
+    with networks(machine, directory, has_ids=False) as made, ExitStack() as cleanup:
+        cleanup.callback(move_to, WORLD)
+        client = cleanup.enter_context(call_in_network_namespace(made.keeper(), create_socket))
+        for ip in (WORLD, "198.18.0.2"):
+            server = cleanup.enter_context(call_in_network_namespace(machine, create_socket))
+            server.bind((ip, 8125))
+            move_to(ip)
+            wait_until(functools.partial(arrives_at, server), f"a datagram at {ip}")
 
 
 @pytest.mark.usefixtures("_world")

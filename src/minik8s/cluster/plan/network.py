@@ -226,7 +226,6 @@ def _egress_rules(cluster: Cluster, outside: str) -> str:
         f"ip daddr {outside} udp dport 53 dnat to {outside}:{port}",
         "ip daddr @carried accept",
         f"meta l4proto tcp redirect to :{port}",
-        f"udp dport 53 redirect to :{port}",
     ]
     table = "ip minik8s"
     parts = [

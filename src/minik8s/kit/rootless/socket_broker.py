@@ -199,12 +199,22 @@ def _answer(channel: socket.socket, request: dict[str, Any], carrier: UserspaceN
         channel.sendall(json.dumps({"owner": owner_at_all_addresses(*request["owner"])}).encode())
     elif "nameservers" in request:
         text = RESOLV_CONF.read_text(errors="replace") if RESOLV_CONF.exists() else ""
-        channel.sendall(json.dumps({"nameservers": resolv.parse(text).nameservers}).encode())
+        servers = [_with_numeric_scope(server) for server in resolv.parse(text).nameservers]
+        channel.sendall(json.dumps({"nameservers": servers}).encode())
     elif "process" in request:
         fields = read_process_stat(int(request["process"])).fields
         channel.sendall(json.dumps({"stat": b" ".join(fields).decode()}).encode())
     else:
         _handle_socket_request(channel, request)
+
+
+def _with_numeric_scope(server: str) -> str:
+    """Replaces the name of a link, as in `fe80::1%wlan0`, by its index: the client's network has other links."""
+    ip, _, link = server.partition("%")
+    if link:
+        with contextlib.suppress(OSError):
+            return f"{ip}%{socket.if_nametoindex(link)}"
+    return server
 
 
 def _handle_uplink_request(channel: socket.socket, request: dict[str, Any], carrier: UserspaceNetwork) -> None:

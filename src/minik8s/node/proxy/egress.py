@@ -1,7 +1,7 @@
 """Relays connections from a rootless cluster to the outside, in user space.
 
-DNS queries go to the machine's own name servers. Where pasta or slirp4netns is installed, it carries all other traffic
-(userspace_uplink.py), except that to the machine itself (machine_address.py).
+One address stands for the machine's own name servers (name_servers.py). Where pasta or slirp4netns is installed, it
+carries all other traffic (userspace_uplink.py), except that to the machine itself (machine_address.py).
 """
 
 import asyncio
@@ -23,21 +23,18 @@ from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
-from minik8s.node.endpoints.slices import ServiceEndpoint
-from minik8s.node.proxy.balancer import EndpointBalancer
 from minik8s.node.proxy.held_handshakes import HandshakeHolder
 from minik8s.node.proxy.machine_address import NO_MACHINE_ADDRESS, SPARE_LOOPBACK_IP, MachineAddress
-from minik8s.node.proxy.rules import FrontendRule
+from minik8s.node.proxy.name_servers import DNS_PORT, NameServerRelay, socket_address
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address
 from minik8s.node.proxy.udp_catch_all import UdpEgressForwarder
-from minik8s.node.proxy.udp_forwarding import UdpFlows, UdpServiceForwarder
+from minik8s.node.proxy.udp_forwarding import UdpFlows
 from minik8s.node.proxy.userspace_uplink import UserspaceUplink
 
 log = get_logger(__name__)
 
 CONNECT_TIMEOUT_S = 30.0
-_DNS_PORT = 53
-_NAMESERVER_REFRESH_S = 5.0
+_REFRESH_S = 5.0
 _NAMESERVER_TIMEOUT_S = 2.0  # Resolvers wait for 5 s, so the next server has a chance.
 _SO_ORIGINAL_DST = 80  # <linux/netfilter_ipv4.h>: the original destination of a redirected connection
 _SOCKADDR_IN_BYTES = 16
@@ -86,23 +83,21 @@ class EgressRelay:
         """Relays until cancelled; then all connections end, unless the process retires. Raises OSError."""
         address = ("0.0.0.0", self._port)  # noqa: S104 (of a network that only this cluster uses)
         flows = UdpFlows(clock=self._clock)
-        # DNS is forwarded like a Service whose endpoints are the machine's name servers.
-        balancer = EndpointBalancer(FrontendRule("names", ()), clock=self._clock)
-        dns_forwarder = UdpServiceForwarder(
-            OWN_NETWORK.listen(socket.SOCK_DGRAM, address), balancer, flows, self._broker
+        names = NameServerRelay(self._broker, clock=self._clock)
+        catch_all = UdpEgressForwarder(
+            flows, self._broker, clock=self._clock, machine=self._machine, nameserver=self._nameserver
         )
-        catch_all = UdpEgressForwarder(flows, self._broker, clock=self._clock, machine=self._machine)
         try:
             async with self._tasks, asyncio.TaskGroup() as group:
                 group.create_task(flows.run())
+                group.create_task(names.serve(OWN_NETWORK.listen(socket.SOCK_DGRAM, address)))
                 listener = OWN_NETWORK.listen(socket.SOCK_STREAM, address)
                 with closing(ConnectionAcceptor(listener, self._relay_client, self._tasks)), self._hold_handshakes():
                     self._is_listening = True
                     log.info("relaying connections to the outside", port=self._port)
                     group.create_task(self._uplink.supervise_program())
-                    await self._maintain_udp_forwarders(dns_forwarder, catch_all)
+                    await self._follow_machine(names, catch_all)
         finally:
-            dns_forwarder.close()
             catch_all.close()
 
     def _hold_handshakes(self) -> ExitStack:
@@ -118,17 +113,12 @@ class EgressRelay:
                 stack.callback(self._handshakes.close)
         return stack
 
-    async def _maintain_udp_forwarders(self, dns_forwarder: UdpServiceForwarder, catch_all: UdpEgressForwarder) -> None:
-        """Follows the machine's name servers and closes unused UDP sockets, until cancelled."""
+    async def _follow_machine(self, names: NameServerRelay, catch_all: UdpEgressForwarder) -> None:
+        """Follows the machine's name servers and address, which change with its network, until cancelled."""
         while True:
-            servers = tuple(ServiceEndpoint(server, _DNS_PORT) for server in self._nameservers())
-            dns_forwarder.update(FrontendRule("names", servers))
-            catch_all.close_unused_servers()
-            await sleep(_NAMESERVER_REFRESH_S)
-
-    def _nameservers(self) -> list[str]:
-        """Returns the machine's IPv4 name servers. They may change when the machine changes its network."""
-        return [server for server in self._broker.nameservers() if ":" not in server]
+            names.servers = self._broker.nameservers()
+            catch_all.refresh_servers()
+            await sleep(_REFRESH_S)
 
     async def _relay_client(self, connection: socket.socket, address: Address) -> None:
         await relay_accepted_socket(connection, self._connect_to_original_destination(connection, address))
@@ -148,7 +138,7 @@ class EgressRelay:
     async def _connect_to_destination(self, target: Address) -> RelayConnection:
         """Connects to what an address stands for in the cluster. Raises OSError."""
         try:
-            if target == (self._nameserver, _DNS_PORT):
+            if target == (self._nameserver, DNS_PORT):
                 server = await self._connect_to_nameserver()
             else:
                 server = await self._connect(self._machine.translate(target, socket.SOCK_STREAM, self._broker))
@@ -160,12 +150,14 @@ class EgressRelay:
 
     async def _connect_to_nameserver(self) -> RelayConnection:
         """Connects to the first of the machine's name servers that accepts. Raises OSError."""
-        for server in self._nameservers():
+        for server in self._broker.nameservers():
             with suppress(OSError):
-                return await self._connect((server, _DNS_PORT), _NAMESERVER_TIMEOUT_S)
+                family, address = socket_address(server)
+                connection = self._broker.create_socket(socket.SOCK_STREAM, family)
+                return await connect_socket(connection, address, _NAMESERVER_TIMEOUT_S)
         raise ConnectionRefusedError("no name server of the machine accepts TCP")
 
-    async def _connect(self, target: Address, timeout_s: float = CONNECT_TIMEOUT_S) -> RelayConnection:
+    async def _connect(self, target: Address) -> RelayConnection:
         source_ip = SPARE_LOOPBACK_IP if target[0] == SPARE_LOOPBACK_IP else ""  # The kernel would take 127.0.0.1.
         connection = self._broker.create_socket(socket.SOCK_STREAM)
-        return await connect_socket(connection, target, timeout_s, source_ip=source_ip)
+        return await connect_socket(connection, target, CONNECT_TIMEOUT_S, source_ip=source_ip)

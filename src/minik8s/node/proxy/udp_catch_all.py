@@ -27,9 +27,12 @@ log = get_logger(__name__)
 _RULES = """
 add chain ip minik8s datagrams {{ type filter hook prerouting priority mangle; }}
 flush chain ip minik8s datagrams
-add rule ip minik8s datagrams ip daddr != @carried udp dport != 53 ct status ! dnat tproxy to :{port}
+{name_server_rule}
+add rule ip minik8s datagrams ip daddr != @carried meta l4proto udp ct status ! dnat tproxy to :{port}
+{machine_rule}
 """
-_MACHINE_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport != 53 ct status ! dnat tproxy to :{port}\n"
+_NAME_SERVER_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport 53 accept"
+_MACHINE_RULE = "add rule ip minik8s datagrams ip daddr {ip} meta l4proto udp ct status ! dnat tproxy to :{port}"
 # From <linux/in.h>.
 _IP_TRANSPARENT = 19
 _IP_ORIGDSTADDR = 20  # makes each datagram come with a control message that has its original destination
@@ -39,11 +42,17 @@ _ADDRESS_BYTES = 16  # of a sockaddr_in
 class UdpEgressForwarder:
     """Forwards all outgoing UDP datagrams of a rootless cluster to their destinations.
 
-    `world` opens sockets in the network of the destinations.
+    `world` opens sockets in the network of the destinations. The queries to `nameserver` are left to name_servers.py.
     """
 
     def __init__(
-        self, flows: UdpFlows, world: SocketOpener, *, clock: Clock, machine: MachineAddress = NO_MACHINE_ADDRESS
+        self,
+        flows: UdpFlows,
+        world: SocketOpener,
+        *,
+        clock: Clock,
+        machine: MachineAddress = NO_MACHINE_ADDRESS,
+        nameserver: str = "",
     ) -> None:
         """Opens the socket, and loads the rules that redirect datagrams to it. Raises OSError."""
         self._flows = flows
@@ -53,22 +62,20 @@ class UdpEgressForwarder:
         self._servers: dict[Address, UdpServiceForwarder] = {}
         self._listener = _open_listener()
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
-        self._load_redirect_rules()
-
-    def _load_redirect_rules(self) -> None:
-        template = _RULES + _MACHINE_RULE if self._machine.ip else _RULES
         _, port = self._listener.getsockname()
-        rules = template.format(ip=self._machine.ip, port=port)
         try:
-            nft_scripts.load(rules)
+            nft_scripts.load(catching_rules(port, machine_ip=machine.ip, nameserver=nameserver))
         except OSError as error:  # For example a kernel without the module nft_tproxy.
-            log.warning("outgoing UDP is limited to DNS queries", why=str(error))
+            log.warning("outgoing UDP is limited to queries to the machine's name servers", why=str(error))
 
-    def close_unused_servers(self) -> None:
-        """Closes the sockets of destinations without flows."""
+    def refresh_servers(self) -> None:
+        """Closes the sockets of destinations without flows, and leads those to the machine to its present address."""
         used = self._flows.servers_with_flows()
         for target in [target for target, server in self._servers.items() if server not in used]:
             self._servers.pop(target).close()
+        for target, server in self._servers.items():
+            with contextlib.suppress(OSError):  # For example too many open files.
+                server.update(self._rule_for_destination(target))
 
     def close(self) -> None:
         for server in self._servers.values():
@@ -90,11 +97,24 @@ class UdpEgressForwarder:
     def _server_for_destination(self, target: Address) -> UdpServiceForwarder:
         """Returns the forwarder for a destination, and opens it on first use. Raises OSError."""
         if target not in self._servers:
-            endpoint = ServiceEndpoint(*self._machine.translate(target, socket.SOCK_DGRAM, self._world))
-            balancer = EndpointBalancer(FrontendRule("anywhere", (endpoint,)), clock=self._clock)
+            balancer = EndpointBalancer(self._rule_for_destination(target), clock=self._clock)
             listener = OWN_NETWORK.listen(socket.SOCK_DGRAM, target)
             self._servers[target] = UdpServiceForwarder(listener, balancer, self._flows, self._world)
         return self._servers[target]
+
+    def _rule_for_destination(self, target: Address) -> FrontendRule:
+        """Raises OSError."""
+        endpoint = ServiceEndpoint(*self._machine.translate(target, socket.SOCK_DGRAM, self._world))
+        return FrontendRule("anywhere", (endpoint,))
+
+
+def catching_rules(port: int, *, machine_ip: str, nameserver: str) -> str:
+    """Returns the script that leads datagrams to the socket at `port`. Either address may be ""."""
+    return _RULES.format(
+        port=port,
+        name_server_rule=_NAME_SERVER_RULE.format(ip=nameserver) if nameserver else "",
+        machine_rule=_MACHINE_RULE.format(ip=machine_ip, port=port) if machine_ip else "",
+    )
 
 
 def _open_listener() -> socket.socket:
