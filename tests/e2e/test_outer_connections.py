@@ -51,6 +51,24 @@ else:
     client.sendall(b"echo")
     print(client.recv(9).decode(), end="")
 """
+_ASK_NAME_SERVER = r"""
+import os, socket, time
+server = open("/etc/resolv.conf").read().partition("nameserver")[2].split()[0]
+query = b"\0\1\0\0\0\1\0\0\0\0\0\0\7cluster\5local\0\0\6\0\1"
+while True:
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(0.05)
+        client.connect((server, 53))
+        client.send(query)
+        try:
+            client.recv(999)
+            print("answered", flush=True)
+        except TimeoutError:
+            continue
+        except OSError:
+            print("refused", flush=True)
+    time.sleep(0.05)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -182,13 +200,16 @@ def test_connections_in_both_directions_outlast_an_upgrade_but_not_the_cluster(o
         server.settimeout(60)
         client = f"import socket; c = socket.create_connection(('{MACHINE}', {open_port}))\n"
         client += "while data := c.recv(9): c.sendall(data)"
-        detached = ("sh", "-c", 'setsid python3 -c "$0" </dev/null >/dev/null 2>&1 &', client)
-        outer.kubectl("exec", "echo", "--", *detached)
+        for program, output in ((client, "/dev/null"), (_ASK_NAME_SERVER, "/tmp/queries")):
+            detached = ("sh", "-c", 'setsid python3 -c "$0" </dev/null >"$1" 2>&1 &', program, output)
+            outer.kubectl("exec", "echo", "--", *detached)
         connections.append(cleanup.enter_context(server.accept()[0]))
         connections[-1].settimeout(30)
 
         outer.minik8s("upgrade")
         assert [echoes(connection) for connection in connections] == [True] * 4
+        # A resolver repeats a query without a response, but fails if it is refused.
+        assert outer.kubectl("exec", "echo", "--", "sort", "-u", "/tmp/queries").split() == ["answered"]
         for address in addresses:
             connect_to_echo(address).close()
         assert is_locked(outer.directory / RETIRED_LOCK)

@@ -24,6 +24,7 @@ from minik8s.kit.rootless.userspace_network import LINK
 lazy from minik8s.kit.netlink.nft_scripts import base_chain
 
 SWITCH = "switch"
+_NODE_TABLE = "ip minik8s-loopback"
 _CLOSED_PORT = 1
 _NAT_HOOKS = ("prerouting", "output")
 
@@ -96,7 +97,8 @@ def _node_network_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
     if cluster.has_ipv6:
         settings["net/ipv6/conf/all/forwarding"] = "1"
         commands += _node_ipv6_commands(cluster, node)
-    return NetworkNamespace(name=node, settings=settings, commands=commands, rules=_node_loopback_rules(cluster, node))
+    rules = f"add table {_NODE_TABLE}\n{_node_loopback_rules(cluster, node)}{_dns_restart_rules(cluster)}"
+    return NetworkNamespace(name=node, settings=settings, commands=commands, rules=rules)
 
 
 def _node_mac(cluster: Cluster, node: str) -> str:
@@ -126,10 +128,17 @@ def _node_loopback_rules(cluster: Cluster, node: str) -> str:
     to_ingress = f"ip daddr {cluster.ingress_ip} tcp dport {{ {ports} }} dnat to {cluster.edge_ip}"
     to_gateways = f"ip daddr {cluster.gateway_cidr} dnat to ip daddr xor {_gateway_address_difference(cluster)}"
     refusal = f"ip daddr {{ {ranges} }} meta l4proto {{ tcp, udp }} dnat to {cluster.node_ip(node)}:{_CLOSED_PORT}"
-    table = "ip minik8s-loopback"
     rules = [to_ingress, to_gateways, refusal]
-    chains = [base_chain(table, hook, f"nat hook {hook} priority -90", rules) for hook in _NAT_HOOKS]
-    return f"add table {table}\n{''.join(chains)}"
+    return "".join(base_chain(_NODE_TABLE, hook, f"nat hook {hook} priority -90", rules) for hook in _NAT_HOOKS)
+
+
+def _dns_restart_rules(cluster: Cluster) -> str:
+    """Return the rules that hide from pods that the port of the DNS server is closed while it restarts.
+
+    Resolvers repeat a query that gets no response, but fail at once if it is refused.
+    """
+    refusal = f"ip saddr {cluster.host_ip} ct state related ct original ip daddr {cluster.dns_ip} drop"
+    return base_chain(_NODE_TABLE, "dns-restart", "filter hook prerouting priority -150", [refusal])
 
 
 def _gateway_address_difference(cluster: Cluster) -> IPv4Address:
