@@ -88,6 +88,17 @@ def test_kubectl_of_the_program_uses_the_cluster(cluster: Rootless) -> None:
     assert "service/web" in run(cluster, MINIK8S, "kubectl", "get", "services", "-n=shop", "-o=name").stdout
 
 
+def test_program_learns_the_true_health_of_the_cluster(cluster: Rootless) -> None:
+    status = (MINIK8S, "status", f"--data-dir={cluster.data_directory}")
+    wait_until(lambda: run(cluster, *status).returncode == 0, lambda: run(cluster, *status).stdout)
+
+
+def test_program_cannot_start_a_cluster_that_the_machine_would_not_reach(cluster: Rootless) -> None:
+    done = run(cluster, MINIK8S, "up", "--name=inner", "--dry-run", f"--data-dir={cluster.data_directory}")
+    assert done.returncode == 1
+    assert "`minik8s up` does not work within `minik8s run`" in done.stdout
+
+
 @pytest.mark.parametrize(
     ("command", "exit_code"),
     [

@@ -12,6 +12,7 @@ lazy from click.shell_completion import CompletionItem
 from minik8s.cli.options.command_words import remember_command_words
 from minik8s.cli.options.exit_codes import INTERRUPTED
 lazy from minik8s.cli.command_suggestions import suggest_commands
+lazy from minik8s.cluster.directory.enclosing_cluster import enclosing_directory, outside_needed_error
 lazy from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
 
 _COMPONENTS = "Components, which the commands above start for you"
@@ -85,6 +86,8 @@ GROUPS = {
 COMMANDS = {name: description for commands in GROUPS.values() for name, description in commands.items()}
 _CLUSTER_COMMANDS = ("up", "down", "status", "env", "config", "upgrade", "ui")
 """Commands without arguments, whose --name selects a cluster."""
+_MACHINE_COMMANDS = ("up", "down", "doctor", "backup", "restore", "upgrade", "run", "image", "join", "leave")
+"""Commands that need the machine's network or the user's further IDs, which the programs of `minik8s run` lack."""
 
 
 def command_module(name: str) -> str:
@@ -121,6 +124,9 @@ class _LazyGroup(click.Group):
             suggestions = " or ".join(f"`{line}`" for line in suggest_commands(args, COMMANDS))
             hint = f" Did you mean {suggestions}?" if suggestions else ""
             ctx.fail(f"No such command {name!r}.{hint}")
+        is_work = not ctx.resilient_parsing and args[1:] not in (["-h"], ["--help"])
+        if name in _MACHINE_COMMANDS and is_work and (directory := enclosing_directory()):
+            raise click.ClickException(outside_needed_error(f"`minik8s {name}`", directory))
         return super().resolve_command(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:

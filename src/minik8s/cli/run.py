@@ -10,6 +10,7 @@ import click
 from minik8s.cli.env import selecting_kubeconfig
 from minik8s.cli.options.cluster_selection import cluster_flags, select_control_plane
 from minik8s.client.blocking.kubeconfig import KubeconfigError
+from minik8s.cluster.directory import enclosing_cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.inside import program_setup, program_start
@@ -84,6 +85,8 @@ def command(
         if not program_setup.enter_cluster(cluster, directory, namespace, ports):
             click.echo("note: the cluster has no network of its own, so use addresses in place of names", err=True)
     environment = os.environ | program_setup.proxy_exceptions(cluster, os.environ) | {"KUBECONFIG": kubeconfig}
+    if cluster.is_rootless:
+        environment[enclosing_cluster.VARIABLE] = enclosing_cluster.variable_value(directory)
     try:
         program_start.execute(program, environment)
     except (OSError, ValueError) as error:

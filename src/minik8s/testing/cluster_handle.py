@@ -1,6 +1,7 @@
 """The methods that tests use on a running cluster: kubectl, namespaces, CRDs, waiting, port forwarding, images."""
 
 import json
+import os
 import re
 import shlex
 import socket
@@ -17,6 +18,7 @@ from minik8s.client.blocking.rest import RestClient
 from minik8s.client.blocking.status_error import ServerStatusError
 from minik8s.cluster.clients import cluster_network
 from minik8s.cluster.clients.api import api_client
+from minik8s.cluster.directory import enclosing_cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
 from minik8s.cluster.directory.runtime_notes import isolation_warning
@@ -196,8 +198,7 @@ class ClusterHandle:
         With `check`, it raises CalledProcessError, with the program's error output as a note, if the program fails.
         """
         own = ["run", "--name", self.record.name, "--data-dir", str(self.directory.parent), "--namespace", namespace]
-        words = [*own_command(), *own, "--", *map(str, command)]
-        process = subprocess.run(words, input=stdin, capture_output=True, text=True, errors="replace", check=False)
+        process = _run_own_command([*own, "--", *map(str, command)], stdin)
         process.args = [*map(str, command)]
         if check and process.returncode:
             error = subprocess.CalledProcessError(process.returncode, process.args, process.stdout, process.stderr)
@@ -242,7 +243,7 @@ class ClusterHandle:
 
     def _run_image_command(self, *words: str) -> None:
         arguments = ["image", *words, "--name", self.record.name, "--data-dir", str(self.directory.parent)]
-        process = subprocess.run([*own_command(), *arguments], capture_output=True, text=True, check=False)
+        process = _run_own_command(arguments)
         process.args = ["minik8s", *arguments]  # for the error message
         _checked_output(process)
 
@@ -292,6 +293,15 @@ def _serves_resource(api: RestClient, path: str, plural: str) -> bool:
 def _discard_lines(lines: Iterable[str]) -> None:
     for _ in lines:
         pass
+
+
+def _run_own_command(arguments: Sequence[str], stdin: str | None = None) -> subprocess.CompletedProcess[str]:
+    # If `minik8s run` has started the test, the network that it is in stands for the machine of the test's cluster.
+    environment = os.environ | {enclosing_cluster.VARIABLE: ""}
+    line = [*own_command(), *arguments]
+    return subprocess.run(
+        line, input=stdin, env=environment, capture_output=True, text=True, errors="replace", check=False
+    )
 
 
 def _checked_output(process: subprocess.CompletedProcess[str]) -> str:

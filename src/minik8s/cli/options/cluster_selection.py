@@ -16,6 +16,7 @@ from minik8s.cli.options.command_words import command_words_without
 from minik8s.cli.options.empty_selection import DATA_DIRECTORY, refuse_empty_selection
 from minik8s.cluster.directory.access_errors import unreadable_cluster_errors, why_unreadable
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
+from minik8s.cluster.directory.enclosing_cluster import enclosing_directory, outside_needed_error
 from minik8s.cluster.directory.kind_names import KIND_PREFIX, cluster_name_for_kind
 from minik8s.cluster.directory.protected_clusters import is_protected
 from minik8s.cluster.directory.record import CONTEXT_PREFIX
@@ -98,7 +99,13 @@ def select_cluster_directory(name: str | None, data_directory: Path | None) -> P
     """Returns the directory of the selected cluster. Raises ClusterError, which lists the existing clusters."""
     data_directory = (data_directory or default_data_directory()).absolute()
     existing = _existing_cluster_names(data_directory)
-    chosen = name or _default_cluster_name(existing, data_directory)
+    enclosing = enclosing_directory()
+    if enclosing and enclosing.parent == data_directory:  # The other clusters there are in the machine's network.
+        if name and name != enclosing.name:
+            raise ClusterError(outside_needed_error(f"a command for cluster {name}", enclosing))
+        chosen = enclosing.name
+    else:
+        chosen = name or _default_cluster_name(existing, data_directory)
     if chosen in existing:
         require_name_in_test(name, data_directory / chosen)
         return data_directory / chosen

@@ -10,9 +10,12 @@ from minik8s.cluster.clients.api import api_client
 from minik8s.cluster.clients.cluster_network import connect_in
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.enclosing_cluster import enclosing_directory
 from minik8s.cluster.processes.namespaces import call_in_network_namespace
+from minik8s.cluster.processes.supervisor_state import BROKER_SOCKET
 from minik8s.kit.linux.privileges import is_namespace_root
 from minik8s.kit.rootless.namespace_sockets import NamespaceSockets
+lazy from minik8s.kit.rootless.socket_broker import SocketBroker
 
 _CONNECT_TIMEOUT_S = 2.0
 
@@ -78,5 +81,8 @@ def check_readyz(port: int, connect: Callable[[], socket.socket] | None = None, 
 
 
 def _connect_in_network_of(pid: int, port: int) -> socket.socket:
+    if directory := enclosing_directory():  # This process may not enter the namespaces.
+        broker = SocketBroker(directory / BROKER_SOCKET)
+        return broker.connect_in_network_of(pid, port, _CONNECT_TIMEOUT_S)
     with closing(NamespaceSockets(pid)) as network:
         return connect_in(network, ("127.0.0.1", port), _CONNECT_TIMEOUT_S)

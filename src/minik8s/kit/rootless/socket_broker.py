@@ -7,6 +7,7 @@ slirp4netns (userspace_network.py), where these are installed.
 Each connection carries one request in JSON, and one response. A failure is answered with `errno` and `error`.
 
     {"kind": 1, "address": [IP, PORT]}       a bound socket of this kind; without an address, an unconnected one
+    {"network_of": PID}                      an unconnected TCP socket in the network of a process of the user
     {"nameservers": true}                    the machine's DNS servers
     {"owner": ["TCP", 80]}                   the program that has this port at all addresses
     {"process": PID}                         the line of a process in the machine's /proc/PID/stat
@@ -30,6 +31,7 @@ from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
 from minik8s.kit.net import resolv
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.rootless import root_programs
+from minik8s.kit.rootless.namespace_sockets import NamespaceSockets
 from minik8s.kit.rootless.port_owners import owner_at_all_addresses
 from minik8s.kit.rootless.userspace_network import UserspaceNetwork, has_uplink
 
@@ -62,6 +64,15 @@ class SocketBroker:
     def create_socket(self, kind: socket.SocketKind, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
         """Returns an unconnected socket that can reach everything that this machine reaches. Raises OSError."""
         return self._request_socket({"kind": int(kind), "family": int(family)})
+
+    def connect_in_network_of(self, pid: int, port: int, timeout_s: float) -> socket.socket:
+        """Returns a TCP connection to a port on the loopback of a process of the cluster. Raises OSError."""
+        with contextlib.ExitStack() as cleanup:
+            connection = cleanup.enter_context(self._request_socket({"network_of": pid}))
+            connection.settimeout(timeout_s)
+            connection.connect(("127.0.0.1", port))
+            cleanup.pop_all()
+        return connection
 
     def nameservers(self) -> list[str]:
         """Returns the DNS servers that this machine uses now. Raises OSError."""
@@ -234,9 +245,13 @@ def _handle_uplink_request(channel: socket.socket, request: dict[str, Any], carr
 
 def _handle_socket_request(channel: socket.socket, request: dict[str, Any]) -> None:
     try:
-        kind = socket.SocketKind(request["kind"])
-        family = socket.AF_INET6 if request.get("family") == socket.AF_INET6 else socket.AF_INET
-        new_socket = _create_socket(family, kind, request.get("address"))
+        if "network_of" in request:
+            with contextlib.closing(NamespaceSockets(int(request["network_of"]))) as network:
+                new_socket = network.create_socket()
+        else:
+            kind = socket.SocketKind(request["kind"])
+            family = socket.AF_INET6 if request.get("family") == socket.AF_INET6 else socket.AF_INET
+            new_socket = _create_socket(family, kind, request.get("address"))
     except OSError as error:
         channel.sendall(_encode_error(error))
         return
@@ -245,7 +260,7 @@ def _handle_socket_request(channel: socket.socket, request: dict[str, Any]) -> N
 
 
 def _encode_error(error: OSError) -> bytes:
-    return json.dumps({"errno": error.errno, "error": error.strerror}).encode()
+    return json.dumps({"errno": error.errno, "error": error.strerror or str(error)}).encode()
 
 
 def _create_socket(family: socket.AddressFamily, kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
