@@ -77,6 +77,13 @@ def test_program_reaches_services_and_pods_by_the_names_of_its_namespace(cluster
         assert "localhost" in run(cluster, "curl", "-s", f"{host}/hosts", flags=("--namespace=shop",)).stdout
 
 
+def test_program_does_not_ask_the_users_proxy_for_services(cluster: Rootless) -> None:
+    environment = cluster.environment | {"http_proxy": "http://127.0.0.1:1"}
+    urls = [f"{host}/hosts" for host in ("web", "web.shop", "web.shop.svc")]
+    line = cluster.line("run", "--namespace=shop", "--", "curl", "-sw", "%{stderr}%{http_code} ", *urls)
+    assert subprocess.run(line, env=environment, capture_output=True, text=True).stderr.split() == ["200"] * 3
+
+
 def test_program_keeps_its_user_and_files_and_gains_no_privileges(cluster: Rootless) -> None:
     file = cluster.data_directory / "written"
     output = run(cluster, "sh", "-c", f"id -u; id -g; grep CapEff /proc/self/status; echo hello >{file}").stdout

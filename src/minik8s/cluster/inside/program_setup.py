@@ -2,7 +2,9 @@
 
 import os
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.clients.cluster_network import network_holder
@@ -11,6 +13,10 @@ from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.inside import name_service, program_start, published_ports
 from minik8s.cluster.inside.published_ports import ProgramPort
 from minik8s.kit.net.proxy_bypass import bypass_proxy
+lazy from minik8s.api.core_v1 import SERVICES
+lazy from minik8s.api.documents import name_of, namespace_of
+lazy from minik8s.client.blocking.rest import list_pages
+lazy from minik8s.cluster.clients import api
 
 _DEFAULT_DOMAIN = "cluster.local"
 
@@ -42,9 +48,23 @@ def enter_cluster(cluster: Cluster, directory: Path, namespace: str, ports: Sequ
     return cluster.has_networks
 
 
-def proxy_exceptions(cluster: Cluster, environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables with which a program does not ask the user's HTTP proxy for pods and Services. Pure."""
-    return bypass_proxy(environment, [".svc", f".{_domain_of(cluster)}", cluster.cidr, cluster.service_cidr])
+def proxy_exceptions(
+    cluster: Cluster, directory: Path, namespace: str, environment: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the variables with which a program does not ask the user's HTTP proxy for pods and Services."""
+    hosts = [".svc", f".{_domain_of(cluster)}", cluster.cidr, cluster.service_cidr, *cluster.fixed_hosts]
+    # The names are listed only if there is a proxy.
+    return bypass_proxy(environment, chain(hosts, _short_service_names(cluster, directory, namespace)))
+
+
+def _short_service_names(cluster: Cluster, directory: Path, namespace: str) -> Iterator[str]:
+    """Yield the names for which NO_PROXY has no pattern. A program also runs while the API is down, without them."""
+    with suppress(*api.API_FAILURES):
+        for page in list_pages(api.admin_api(cluster, directory).get, SERVICES.path()):
+            for service in page["items"]:
+                yield f"{name_of(service)}.{namespace_of(service)}"
+                if namespace_of(service) == namespace:
+                    yield name_of(service)
 
 
 def _domain_of(cluster: Cluster) -> str:
