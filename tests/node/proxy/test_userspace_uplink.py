@@ -246,6 +246,23 @@ def test_egress_works_with_each_helper_and_after_it_is_killed(
         wait_until(lambda: not any(map(find_process, carriers)), "the last carrier to end with the supervisor")
 
 
+@pytest.mark.usefixtures("_world")
+def test_closed_port_refuses_datagrams(machine: int, directory: Path) -> None:
+    def is_refused(ip: str) -> bool:
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.settimeout(2)
+            client.connect((ip, 9))
+            client.send(b"hello")
+            with pytest.raises((ConnectionRefusedError, TimeoutError)) as failure:
+                client.recv(100)
+        return failure.type is ConnectionRefusedError
+
+    with networks(machine, directory, has_ids=False) as made:
+        wait_until(lambda: made.ask(socket.SOCK_DGRAM) == b"you said hello", "the relay")
+        wait_until(lambda: call_in_network_namespace(made.keeper(), lambda: is_refused(WORLD)), "a refusal")
+        wait_until(lambda: call_in_network_namespace(made.keeper(), lambda: is_refused(MACHINE)), "the machine's")
+
+
 def test_datagrams_for_the_machine_follow_it_to_another_network(machine: int, directory: Path) -> None:
     def move_to(ip: str) -> None:
         line = ["nsenter", f"--target={machine}", "--net", "ip", "route", "replace", "default", "via", "198.18.0.1"]

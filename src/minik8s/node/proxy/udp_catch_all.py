@@ -8,6 +8,7 @@ udp_forwarding.py forwards them.
 import asyncio
 import contextlib
 import socket
+from functools import partial
 
 from minik8s.kit.net.relay import parse_sockaddr
 from minik8s.kit.netlink import nft_scripts
@@ -19,6 +20,7 @@ from minik8s.node.proxy.machine_address import NO_MACHINE_ADDRESS, MachineAddres
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
 from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlows, UdpServiceForwarder
+from minik8s.node.proxy.udp_refusals import refuse
 
 log = get_logger(__name__)
 
@@ -100,6 +102,7 @@ class UdpEgressForwarder:
             balancer = EndpointBalancer(self._rule_for_destination(target), clock=self._clock)
             listener = OWN_NETWORK.listen(socket.SOCK_DGRAM, target)
             self._servers[target] = UdpServiceForwarder(listener, balancer, self._flows, self._world)
+            self._servers[target].on_closed_port = partial(refuse, destination=target)
         return self._servers[target]
 
     def _rule_for_destination(self, target: Address) -> FrontendRule:

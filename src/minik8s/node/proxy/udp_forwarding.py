@@ -10,6 +10,7 @@ import asyncio
 import socket
 from asyncio import sleep
 from collections import OrderedDict
+from collections.abc import Callable
 
 from minik8s.kit.rootless.port_owners import is_pod_or_service_address, refuse_foreign_udp_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
@@ -120,6 +121,7 @@ class UdpServiceForwarder:
         self._balancer = balancer
         self._flows = flows
         self.network = network
+        self.on_closed_port: Callable[[Address], None] = lambda client: None  # called if an endpoint refuses a datagram
         self._listener = listener
         self._listener.setblocking(False)
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
@@ -166,8 +168,8 @@ class UdpServiceForwarder:
             flow.socket.send(data)
         except BlockingIOError:  # A full buffer: the datagram is dropped, but the flow still works.
             return True
-        except OSError:
-            self._on_flow_refused(flow)
+        except OSError as error:
+            self._on_flow_refused(flow, error)
             return False
         self._flows.mark_used(flow)
         return True
@@ -179,8 +181,8 @@ class UdpServiceForwarder:
                 data = flow.socket.recv(DATAGRAM_BYTES_MAX)
             except BlockingIOError:
                 return
-            except OSError:
-                self._on_flow_refused(flow)
+            except OSError as error:
+                self._on_flow_refused(flow, error)
                 return
             self._flows.mark_used(flow)
             try:
@@ -188,6 +190,8 @@ class UdpServiceForwarder:
             except OSError:  # A full buffer, or a client that does not exist any more.
                 return
 
-    def _on_flow_refused(self, flow: UdpFlow) -> None:
+    def _on_flow_refused(self, flow: UdpFlow, error: OSError) -> None:
         self._flows.close_flow(flow)
         self._balancer.record_failure(flow.endpoint)
+        if isinstance(error, ConnectionRefusedError):
+            self.on_closed_port(flow.client)
