@@ -44,10 +44,10 @@ Example:
     type=click.Choice(["auto", *CARRIERS, "own"]),
     default="auto",
     show_default=True,
-    help="What carries outgoing traffic. `pasta` and `slirp4netns`: that program, or this process if the "
+    help="What carries outgoing UDP and ping. `pasta` and `slirp4netns`: that program, or this process if the "
     "program does not work; both are refused without --link-cidr. `own`: this process, which cannot carry ping. "
-    "`auto`: with --link-cidr, the first of the two programs that works; otherwise this process. Queries to "
-    "--nameserver always use this process.",
+    "`auto`: with --link-cidr, the first of the two programs that works; otherwise this process. TCP, and queries "
+    "to --nameserver, always use this process.",
 )
 @click.option(
     "--link-cidr",

@@ -19,7 +19,7 @@ import pytest
 
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.plan.network import egress_link_addresses, egress_link_cidr, plan_network_namespaces
-from minik8s.cluster.processes.namespaces import OUTSIDE, call_in_network_namespace
+from minik8s.cluster.processes.namespaces import HOST, OUTSIDE, call_in_network_namespace
 from minik8s.cluster.processes.process_identity import child_pids, find_process
 from minik8s.cluster.processes.supervisor_state import (
     SupervisedTask,
@@ -85,8 +85,8 @@ def _world(machine: int) -> Iterator[None]:
     def answer_streams() -> None:
         with suppress(OSError):
             while True:
-                with streams.accept()[0] as client:
-                    client.sendall(b"you said " + client.recv(100))
+                with streams.accept()[0] as client, suppress(OSError), client.makefile("rb") as request:
+                    client.sendall(b"you said " + request.read())
 
     def answer_datagrams(datagrams: socket.socket) -> None:
         while True:
@@ -161,6 +161,8 @@ class Networks:
                 client.settimeout(2)
                 client.connect((ip, port))
                 client.sendall(b"hello")
+                if kind == socket.SOCK_STREAM:  # The response comes only afterwards.
+                    client.shutdown(socket.SHUT_WR)
                 return client.recv(100)
             return b""
 
@@ -182,6 +184,7 @@ def plan(directory: Path, way: str) -> SupervisorPlan:
     gate = directory / "run/gate.sock"
     flags = {"gate": gate, "port": 7070, "health-port": 7071, "link-cidr": egress_link_cidr(cluster), "way": way}
     flags["machine-address"] = cluster.machine_ip
+    flags["cluster-link"] = HOST
     flags["nameserver"] = egress_link_addresses(cluster)[1]
     arguments = [f"--{name}={value}" for name, value in flags.items()]
     return SupervisorPlan(
@@ -301,9 +304,13 @@ def test_slirp4netns_1_0_is_used_but_does_not_lead_to_the_machines_name_server(m
         wait_until(lambda: "program=slirp4netns" in log.read_text(), log.read_text)
         assert "cannot use" not in log.read_text()
         wait_until(made.may_ping, "ping to be answered")
-        with call_in_network_namespace(made.keeper(), socket.socket) as client:
+        # TCP never reaches that program.
+        with call_in_network_namespace(made.keeper(), lambda: socket.socket(type=socket.SOCK_DGRAM)) as client:
             client.settimeout(30)
-            assert client.connect_ex((SLIRP_NAME_SERVER, 53)) == errno.EHOSTUNREACH
+            client.connect((SLIRP_NAME_SERVER, 53))
+            client.send(b"query")
+            with pytest.raises(OSError, match=os.strerror(errno.EHOSTUNREACH)):
+                client.recv(100)
 
 
 @pytest.mark.usefixtures("_world")

@@ -225,21 +225,19 @@ def _egress_network_namespace(cluster: Cluster) -> NetworkNamespace:
 
 
 def _egress_rules(cluster: Cluster, outside: str) -> str:
-    """Return the rules that redirect TCP and DNS to `minik8s egress`, unless pasta or slirp4netns carries them."""
+    """Return the rules that redirect TCP, and the queries to the machine's name servers, to `minik8s egress`."""
     port = cluster.ports["egress"]
     # Runtimes pull from within this network. `redirect` would send their queries to 127.0.0.1, and the relay would
     # answer from another address.
     redirects = [
         f"ip daddr 127.0.0.1 tcp dport {cluster.ports['egress/health']} accept",
-        f"ip daddr {outside} meta l4proto tcp redirect to :{port}",
         f"ip daddr {outside} udp dport 53 dnat to {outside}:{port}",
-        "ip daddr @carried accept",
         f"meta l4proto tcp redirect to :{port}",
     ]
     table = "ip minik8s"
     parts = [
         f"add table {table}\n",
-        # The addresses that pasta or slirp4netns handles; empty until one of them runs.
+        # The addresses to which pasta or slirp4netns carries UDP; empty until one of them runs.
         f"add set {table} carried {{ type ipv4_addr; flags interval; }}\n",
         *(base_chain(table, hook, f"nat hook {hook} priority -100", redirects) for hook in _NAT_HOOKS),
         # Otherwise every address would seem to respond.

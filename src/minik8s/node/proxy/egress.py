@@ -1,7 +1,7 @@
 """Relays connections from a rootless cluster to the outside, in user space.
 
 One address stands for the machine's own name servers (name_servers.py). Where pasta or slirp4netns is installed, it
-carries all other traffic (userspace_uplink.py), except that to the machine itself (machine_address.py).
+carries other UDP and ping (userspace_uplink.py), except to the machine itself (machine_address.py).
 """
 
 import asyncio
@@ -43,8 +43,8 @@ _SOCKADDR_IN_BYTES = 16
 class EgressRelay:
     """Relays outgoing connections of a rootless cluster, which are redirected to `port`, to their destination.
 
-    The broker `gate` opens sockets outside of the cluster's network namespace. The uplink `way` carries traffic
-    faster than this relay, if its program is installed. The address `nameserver` stands for the machine's name servers.
+    The broker `gate` opens sockets outside of the cluster's network namespace. The uplink `way` carries UDP and
+    ping, if its program is installed. The address `nameserver` stands for the machine's name servers.
     Clients behind `link`, which has the address of `machine`, get no answer before their destination has given one.
     """
 

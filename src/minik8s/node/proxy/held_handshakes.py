@@ -17,17 +17,15 @@ from typing import NamedTuple
 from minik8s.kit.net.relay import RelayConnection
 from minik8s.kit.netlink import nft_scripts
 from minik8s.kit.process.listener import ConnectionTasks
-from minik8s.kit.rootless.userspace_network import has_uplink
 from minik8s.node.proxy.sockets import Address
 
 _ACCEPTED = 0x6D380002
 _REFUSED = 0x6D380003
-# The rules go into the cluster's own table (cluster/plan/network.py). An uplink holds the handshakes that it carries.
+# The rules go into the cluster's own table (cluster/plan/network.py).
 _RULES = """\
 add chain ip minik8s hold {{ type filter hook prerouting priority -300; }}
 flush chain ip minik8s hold
-add rule ip minik8s hold iifname "{link}" tcp flags and 0x12 == 0x02 ip daddr != @carried drop
-add rule ip minik8s hold iifname "{link}" tcp flags and 0x12 == 0x02 ip daddr {ip} drop
+add rule ip minik8s hold iifname "{link}" tcp flags and 0x12 == 0x02 drop
 add chain ip minik8s release {{ type nat hook output priority -110; }}
 flush chain ip minik8s release
 add rule ip minik8s release meta mark {accepted} meta l4proto tcp dnat to {ip}:{port}
@@ -79,7 +77,6 @@ class HandshakeHolder:
         tasks: ConnectionTasks,
     ) -> None:
         """`relay` is the listener that calls `take_server`, at the address of `link`. Raises OSError."""
-        self._relay_ip = relay[0]
         self._connect = connect
         self._tasks = tasks
         self._handshakes: dict[tuple[Address, Address], _Handshake | None] = {}  # None: no answer yet
@@ -107,13 +104,12 @@ class HandshakeHolder:
         self._sockets.close()
 
     def _read_packets(self) -> None:
-        is_carried = has_uplink()
         for _ in range(_BURST):
             try:
                 syn = parse_syn(self._receiver.recv(_PACKET_BYTES_MAX, socket.MSG_DONTWAIT))
             except OSError:  # BlockingIOError is one
                 return
-            if syn and (not is_carried or syn.destination[0] == self._relay_ip):
+            if syn:
                 self._handle_syn(syn)
 
     def _handle_syn(self, syn: HeldSyn) -> None:

@@ -1,7 +1,7 @@
-"""The uplink of a rootless cluster: pasta or slirp4netns carries outgoing traffic, including UDP and ping.
+"""The uplink of a rootless cluster: pasta or slirp4netns carries outgoing UDP and ping.
 
-While it does not run, the set `carried` in the cluster's rules is empty, and all traffic except DNS goes through the
-relay in egress.py.
+While it does not run, the set `carried` in the cluster's rules is empty, and UDP goes through the relay in egress.py.
+TCP always does: with the pasta of Debian 12, a client that has closed its sending side waits in vain for the response.
 """
 
 import asyncio
