@@ -37,6 +37,11 @@ def test_a_published_port_is_on_loopback_unless_it_names_an_address(text: str, e
     assert ProgramPort.parse(text) == expected
 
 
+@pytest.mark.parametrize(("text", "expected"), [("5678", True), ("8080:80", False), ("0.0.0.0:80:80", False)])
+def test_only_the_same_port_on_loopback_needs_no_relay_in_the_machines_network(text: str, expected: bool) -> None:
+    assert ProgramPort.parse(text).is_unchanged == expected
+
+
 @pytest.fixture
 def _within_run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv(enclosing_cluster.VARIABLE, enclosing_cluster.variable_value(tmp_path / "shop"))

@@ -4,6 +4,7 @@ import os
 import random
 import shutil
 import subprocess
+from ipaddress import IPv4Address
 from pathlib import Path
 
 import pytest
@@ -77,6 +78,12 @@ def test_rootless_cluster_forwards_the_address_that_flags_give_the_ingress_contr
     flags = {"ingress.bind-address": "127.0.0.1", "ingress.http-port": "8080"}
     cluster = replace(CLUSTER, is_rootless=True, ports={"ingress": 12, "ingress/https": 13}, extra_config=flags)
     assert cluster.forwards() == {"127.0.0.1:8080": "127.0.0.1:8080", "127.0.0.1:13": "127.0.0.1:13"}
+
+
+def test_nodes_send_packets_for_a_gateway_to_its_address_for_pods() -> None:
+    _, node, *_ = plan_network_namespaces(CLUSTER)
+    difference = node.rules.partition("ip daddr 127.4.253.0/24 dnat to ip daddr xor ")[2].split()[0]
+    assert IPv4Address(int(IPv4Address("127.4.253.7")) ^ int(IPv4Address(difference))) == IPv4Address("10.5.251.7")
 
 
 def test_pods_have_addresses_of_their_node() -> None:
