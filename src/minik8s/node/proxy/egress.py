@@ -152,9 +152,9 @@ class EgressRelay:
         """Connects to the first of the machine's name servers that accepts. Raises OSError."""
         for server in self._broker.nameservers():
             with suppress(OSError):
-                family, address = socket_address(server)
+                family, _ = socket_address(server)  # uvloop takes the scope of an address only as text.
                 connection = self._broker.create_socket(socket.SOCK_STREAM, family)
-                return await connect_socket(connection, address, _NAMESERVER_TIMEOUT_S)
+                return await connect_socket(connection, (server, DNS_PORT), _NAMESERVER_TIMEOUT_S)
         raise ConnectionRefusedError("no name server of the machine accepts TCP")
 
     async def _connect(self, target: Address) -> RelayConnection:
