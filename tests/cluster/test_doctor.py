@@ -53,6 +53,11 @@ def test_complete_machine_gets_no_advice() -> None:
             id="Docker",
         ),
         pytest.param(MachineFacts(user="anna", namespaces_error=_CLOSED), "run the cluster as root", id="unknown"),
+        pytest.param(
+            MachineFacts(user="anna", network_error="the kernel lacks nft_masq (No such file or directory)"),
+            "install the modules of your kernel, or use one with veth, bridge and nftables",
+            id="a kernel without a module",
+        ),
     ],
 )
 def test_missing_requirements_of_the_oci_engine_come_with_a_command(machine: MachineFacts, remedy: str) -> None:
@@ -169,6 +174,7 @@ def test_missing_basic_program_is_named_with_its_package() -> None:
         ({}, ["process", "oci", "fake"]),
         ({"user": "ann", "users": 1000}, ["fake"]),
         ({"namespaces_error": _CLOSED}, ["process", "oci", "fake"]),
+        ({"user": "ann", "users": 1, "network_error": "the kernel lacks veth"}, ["process", "fake"]),
     ],
 )
 def test_trial_pod_is_root_only_where_there_is_no_other_user(facts: dict[str, object], engines: list[str]) -> None:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from minik8s.kit.machine.cgroups import describe_limits_without_cgroups
 from minik8s.kit.machine.facts import BASIC_PACKAGES, PACKAGES, MachineFacts, collect_user_facts
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
-from minik8s.kit.machine.namespaces_remedy import allow_namespaces_command, namespaces_remedy
+from minik8s.kit.machine.namespaces_remedy import KERNEL_REMEDY, allow_namespaces_command, namespaces_remedy
 from minik8s.kit.machine.users_remedy import install_command, more_users_command, users_remedy
 from minik8s.kit.rootless import userspace_network
 
@@ -68,6 +68,8 @@ def _missing_for_oci(machine: MachineFacts) -> list[MissingRequirement]:
 
 
 def _missing_namespaces(machine: MachineFacts) -> list[MissingRequirement]:
+    if machine.network_error:
+        return [MissingRequirement(machine.network_error, KERNEL_REMEDY)]
     if not machine.namespaces_error:
         return []
     problem = f"this machine does not let you make namespaces ({machine.namespaces_error})"
@@ -76,7 +78,7 @@ def _missing_namespaces(machine: MachineFacts) -> list[MissingRequirement]:
 
 def has_pod_user(engine: str, machine: MachineFacts, uid: int) -> bool:
     """Whether an engine runs a pod with volumes that asks for this user as one who is not root. Pure."""
-    is_confined = engine == "process" and bool(machine.namespaces_error)  # Its trial has no such pod.
+    is_confined = engine == "process" and bool(_missing_namespaces(machine))  # Its trial has no such pod.
     return engine == "fake" or is_confined or machine.users > uid
 
 
@@ -123,6 +125,8 @@ def oci_setup_command(machine: MachineFacts) -> str:
         steps.append(install_command(replace(machine, has_sudo=False), *packages))
     if machine.namespaces_error:
         steps.append(allow_namespaces_command(machine))
+    if machine.network_error:
+        steps.append(KERNEL_REMEDY)
     if machine.firewall_command:
         steps.append(machine.firewall_command)
     return "; ".join(steps)

@@ -26,7 +26,7 @@ def choose_engine(machine: MachineFacts, *, has_program: bool = False) -> Engine
         return _choose_process("root's nodes of oci cannot reach a PROGRAM of this machine")
     if missing := [entry.what for entry in doctor.find_missing_requirements(machine)["oci"] if entry.is_needed]:
         notes = [f"to get oci for new clusters: {doctor.oci_setup_command(machine)}"]
-        if machine.namespaces_error:
+        if machine.namespaces_error or machine.network_error:
             notes.append("until then, pods cannot run images")
         return _choose_process(", and ".join(missing), *notes)
     if machine.containers_error:

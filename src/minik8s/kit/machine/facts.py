@@ -20,6 +20,7 @@ from minik8s.kit.linux.search_paths import TOOL_PATH
 from minik8s.kit.machine import firewall
 from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.machine.container_trial import container_error
+from minik8s.kit.machine.network_trial import try_networks
 from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
 
 PACKAGES = {"runc": "runc"}
@@ -43,6 +44,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     missing: Sequence[str] = ()  # of PACKAGES
     missing_basics: Sequence[str] = ()  # of BASIC_PACKAGES
     namespaces_error: str = ""  # why this user cannot create namespaces; "": they can
+    network_error: str = ""  # the part of a cluster's network that the kernel lacks; "": none, or it was not tried
     settings: Mapping[str, str] = msgspec.field(default_factory=dict)  # the existing ones of NAMESPACE_SETTINGS
     has_apt: bool = True
     has_sudo: bool = True
@@ -76,6 +78,7 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
         missing_basics=[program for program in BASIC_PACKAGES if not _is_installed(program)],
         has_sudo=_is_installed("sudo"),
         namespaces_error=namespaces_error,
+        network_error="" if namespaces_error else _network_error(),
         containers_error=container_error() if tries_container and not namespaces_error else "",
         firewall_command=firewall.find_allow_command() if is_blocked else "",
         has_cgroups=unlimited is not None,
@@ -142,6 +145,11 @@ def _does_proc_hide_processes() -> bool:
 
 def _is_installed(program: str) -> bool:
     return any(shutil.which(name, path=TOOL_PATH) for name in (program, _ALTERNATIVES.get(program, "")))
+
+
+def _network_error() -> str:
+    failure = try_networks()
+    return failure.reason if failure and failure.has_namespaces else ""
 
 
 def _namespaces_error() -> str:
