@@ -125,7 +125,7 @@ def test_pytest_names_what_the_user_lacks_and_their_files_survive() -> None:
         output = user.run(f"mkdir cache; touch cache/notes; TMPDIR=$PWD {sys.executable} -m pytest {options}")
         assert (user.home / "cache/notes").exists()
     assert "1 passed" in output
-    for notice in ("auto chooses process", "To allow namespaces", "without volumes"):
+    for notice in ("auto chooses process", "To allow namespaces, do this, and restart", "without volumes"):
         assert output.count(notice) == 1
     assert "sysctl -w user.max_user_namespaces" in output.partition("To allow namespaces")[2]
 

@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.api.documents import Document
+from minik8s.api.refused_containers import ONLY_ROOT, REFUSAL
 from tests.tools.why.cluster_states import CRASHED, ask, command_of, document, event, pod, secret, service, workload
 
 WITH_CLAIM = "volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]"
@@ -72,6 +73,14 @@ def test_pod_whose_claim_was_refused_gets_the_reason_of_the_provisioner() -> Non
     disks = document("storage.k8s.io/v1/StorageClass", "disks", fields)
     answer = ask([web, claim, disks, event(claim, "ProvisioningFailed", "too large")])
     assert answer.cause.endswith("cannot create its volume: too large")
+
+
+@pytest.mark.parametrize("refusal", [REFUSAL, ONLY_ROOT])
+def test_container_that_the_machine_cannot_run_needs_a_restart_of_the_cluster(refusal: str) -> None:
+    waiting = {"reason": "CreateContainerError", "message": f"Error: {refusal}, so it cannot run"}
+    answer = ask([pod(state={"ready": False, "state": {"waiting": waiting}})])
+    assert answer.cause.endswith(f"is refused: {refusal}, so it cannot run")
+    assert "`minik8s down` and `minik8s up`" in answer.advice
 
 
 def test_mount_of_a_stateful_set_gets_the_name_of_its_claim_template() -> None:

@@ -36,6 +36,7 @@ from minik8s.tools.why.workloads.container_faults import ContainerFact, Containe
 from minik8s.tools.why.workloads.probes import diagnose_probes
 from minik8s.tools.why.workloads.running_containers import diagnose_running_init_container
 
+_AFTER_REFUSAL = "Change the machine as the message says. Then `minik8s down` and `minik8s up` restart the cluster."
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
 _LOST = "ContainerStatusUnknown"  # The message and the exit code of such a termination are the kubelet's.
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
@@ -94,7 +95,7 @@ def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosi
     reason = waiting.get("reason") or ""
     message = waiting.get("message") or ""
     if cause := refusal_in(message):
-        return Diagnosis(f"container {container.name} is refused: {cause}")
+        return Diagnosis(f"container {container.name} is refused: {cause}", advice=_AFTER_REFUSAL)
     if reason in images.ERRORS:
         pull_errors = [error for error in container.event_messages("Failed") if "pull" in error and ":" in error]
         if "Back-off" in message and pull_errors:

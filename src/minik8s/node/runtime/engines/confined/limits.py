@@ -76,7 +76,7 @@ class Confinement(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def _advice(self) -> str:
-        return f"To allow namespaces: {self.remedy}"
+        return f"To allow namespaces, do this, and restart the cluster: {self.remedy}"
 
 
 def _is_volume(mount: Mount, bundle: EngineContainerSpec) -> bool:
