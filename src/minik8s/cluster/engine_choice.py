@@ -7,7 +7,7 @@ from minik8s.kit.machine.cgroups import describe_limits_without_cgroups
 from minik8s.kit.machine.facts import MachineFacts
 
 AUTO = "auto"
-_DIFFERENCES = "with process, pods cannot have hostPID, image volumes or CSI drivers"
+_DIFFERENCES = "with process, pods cannot have hostPID or CSI drivers"
 
 
 class EngineChoice(msgspec.Struct, frozen=True):

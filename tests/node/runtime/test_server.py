@@ -286,7 +286,7 @@ def test_reopen_container_log_writes_to_a_new_file_after_rotation(shared):
     shared.play(scenario)
 
 
-def test_resource_limits_are_recorded_and_unsupported_cri_features_give_errors(shared):
+def test_resource_limits_outlast_a_restart_of_the_runtime(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         limits = cri.LinuxContainerResources(cpu_quota=5000, memory_limit_in_bytes=1 << 30)
         container = await runtime.launch(
@@ -300,10 +300,6 @@ def test_resource_limits_are_recorded_and_unsupported_cri_features_give_errors(s
         answer = await runtime.client._call(cri.ContainerStatusRequest(container_id=container))
         has = answer.status.resources.linux
         assert (has.cpu_quota, has.memory_limit_in_bytes) == (7000, 1 << 30)
-        image = cri.Mount(container_path="/data", image=cri.ImageSpec(image="any"))
-        with pytest.raises(CriError, match=r"^ImageVolumeMountFailed: ") as caught:
-            await runtime.launch(sandbox_id, sandbox, "v", "true", mounts=[image])
-        assert caught.value.code == "UNIMPLEMENTED"
 
     shared.play(scenario)
 

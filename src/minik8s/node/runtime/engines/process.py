@@ -115,7 +115,6 @@ class ProcessEngine:
     def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         reject_localhost_profiles(bundle)
         reject_cdi_hooks_and_mounts(bundle)
-        reject_image_volumes(bundle)
         is_any = self.image_service.is_system_image(bundle.config.image.image)
         if self._confinement:
             self._confinement.check_container(bundle, is_any=is_any)
@@ -204,12 +203,6 @@ def reject_cdi_hooks_and_mounts(bundle: EngineContainerSpec) -> None:
         raise unimplemented(
             f'CDI device injection failed: the engine "process" cannot {action}. Use `minik8s up --engine oci`'
         )
-
-
-def reject_image_volumes(bundle: EngineContainerSpec) -> None:
-    """Raises CriCallError if the container has a volume of the type `image`."""
-    if any(mount.image.image for mount in bundle.config.mounts):
-        raise unimplemented('ImageVolumeMountFailed: the engine "process" cannot mount images')
 
 
 def _choose_confinement(options: EngineOptions) -> Confinement | None:

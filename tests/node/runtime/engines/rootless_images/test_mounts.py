@@ -7,7 +7,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.kubelet.runtime.cri import CriError
+from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.wire.cri import api_pb2 as cri
+from tests.conformance.containerd.daemon import IMAGE
+from tests.conformance.containerd.ours import load_image
 from tests.helpers.waiting import until
 from tests.node.runtime.process import RuntimeProcess, host_pid, is_alive, running_runtime
 
@@ -79,6 +82,42 @@ def test_exit_code_is_recorded_if_a_volume_hides_the_directory_of_the_runtime(wh
         assert (await runtime.ended(sandbox.metadata.uid, container)).exit_code == 3
 
     async def main() -> None:
+        async with asyncio.timeout(120), running_runtime(home, "--mount-namespaces", **options) as runtime:
+            await scenario(runtime)
+
+    asyncio.run(main())
+
+
+def test_image_volume_is_read_only_and_keeps_its_layers_until_the_container_is_removed(who):
+    home, options = who
+    whole = cri.Mount(container_path="/tools", image=cri.ImageSpec(image=IMAGE))
+    part = cri.Mount(container_path="/part", image=cri.ImageSpec(image=IMAGE), image_sub_path="bin")
+    outside = cri.Mount(container_path="/part", image=cri.ImageSpec(image=IMAGE), image_sub_path="../../etc")
+    look = "test -x /tools/bin/busybox && test -x /part/busybox && ! touch /tools/new && ! touch /part/new"
+
+    async def scenario(runtime: RuntimeProcess) -> None:
+        held_layers = ImageRecords(home / "root/images").volume_layers
+        sandbox = runtime.sandbox_config("job")
+        sandbox_id = await runtime.client.run_sandbox(sandbox)
+        with pytest.raises(CriError, match=r'^ImageVolumeMountFailed: the image .* has no path "../../etc"'):
+            await runtime.launch(sandbox_id, sandbox, "outside", "true", mounts=[outside])
+        assert held_layers() == {}
+
+        container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", look, mounts=[whole, part])
+        assert (await runtime.ended(sandbox.metadata.uid, container)).exit_code == 0
+        await runtime.kill()
+        await runtime.start()
+        assert len(held_layers()[container]) == 2
+
+        await runtime.client.remove_container(container)
+        assert held_layers() == {}
+        await until(lambda: not list(home.glob("root/**/volumes")))
+
+    async def main() -> None:
+        await load_image(home)
+        owner = home.stat()
+        for path in home.rglob("*"):
+            os.lchown(path, owner.st_uid, owner.st_gid)
         async with asyncio.timeout(120), running_runtime(home, "--mount-namespaces", **options) as runtime:
             await scenario(runtime)
 

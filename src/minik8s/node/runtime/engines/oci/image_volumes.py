@@ -1,6 +1,6 @@
 """Mounts images as read-only volumes of a container (volume type `image`), with an overlay of the layers of each.
 
-They are mounted from the creation of the container to its end, so that errors are reported at its creation.
+Both engines mount them when they create the container, so that errors are reported then.
 """
 
 import os

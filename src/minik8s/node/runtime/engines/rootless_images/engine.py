@@ -12,6 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
+from msgspec.structs import replace
+
 from minik8s.kit.linux.file_trees import delete_tree
 from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.process.python_command import BARE_PYTHON
@@ -28,7 +30,7 @@ from minik8s.node.runtime.engines.engine import (
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.launch import ShimmedProgram, launch, read_exit
-from minik8s.node.runtime.engines.oci import image_copies, overlay, processes
+from minik8s.node.runtime.engines.oci import image_copies, image_volumes, overlay, processes
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
@@ -36,9 +38,10 @@ from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import shared_processes, single_id, start
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
 from minik8s.node.runtime.errors import failed_precondition
+from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
 from minik8s.node.runtime.state import RuntimeStateStore
-from minik8s.wire.cri.api_pb2 import NamespaceMode
+from minik8s.wire.cri.api_pb2 import ContainerConfig, NamespaceMode
 
 POLL_S = 0.005
 START_TIMEOUT_S = 120.0
@@ -70,7 +73,9 @@ class RootlessImageEngine:
         current_holders = set(map(self._image_holder_name, container_ids))
         own_prefix = self._image_holder_name("")
         for holder in self._store.holders():
-            if holder.startswith(own_prefix) and holder not in current_holders:
+            # A holder is RUNTIME.CONTAINER, or RUNTIME.CONTAINER.VOLUME.
+            container_holder = ".".join(holder.split(".")[:2])
+            if holder.startswith(own_prefix) and container_holder not in current_holders:
                 self._store.release_image(holder)
 
     def prepare_container(self, bundle: EngineContainerSpec, *, is_any: bool = False) -> PreparedContainer:
@@ -83,7 +88,7 @@ class RootlessImageEngine:
             image, mounts = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id)), []
         home = self._state.sandbox_directory(bundle.sandbox_id)
         sandbox = OciSandbox(bundle.sandbox_id, home, bundle.sandbox, has_own_users=True)
-        user = bundles.write_bundle(bundle, image, sandbox, image_mounts=mounts)
+        user = bundles.write_bundle(self._with_image_volumes(bundle), image, sandbox, image_mounts=mounts)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         os.mkfifo(bundle.home / start.REPORT, 0o600)
 
@@ -98,9 +103,25 @@ class RootlessImageEngine:
         image_ref = next(iter(image.repo_digests), image.id)
         return PreparedContainer(image_ref, uid=user.uid, groups=user.groups, unenforced=unenforced, image_id=image.id)
 
+    def _with_image_volumes(self, bundle: EngineContainerSpec) -> EngineContainerSpec:
+        """Mounts the image volumes, and returns the container with their paths."""
+
+        def hold_volume_image(name: str, number: int) -> Image:
+            return self._store.hold_image(name, self._image_holder_name(f"{bundle.id}.{number}"))
+
+        config = ContainerConfig()
+        config.CopyFrom(bundle.config)
+        del config.mounts[:]
+        config.mounts.extend(image_volumes.mount(bundle.home, bundle.config.mounts, hold_volume_image))
+        return replace(bundle, config=config)
+
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._cpu_totals.forget(bundle.id)
+        image_volumes.unmount(bundle.home)
         self._store.release_image(self._image_holder_name(bundle.id))
+        for number, mount in enumerate(bundle.config.mounts):
+            if mount.image.image:
+                self._store.release_image(self._image_holder_name(f"{bundle.id}.{number}"))
         for name in ("upper", "work", "rootfs", image_copies.VOLUMES):
             delete_tree(bundle.home / name)
 
