@@ -153,12 +153,14 @@ class Networks:
         for pid in (self.first(), *self.carriers()):
             os.kill(pid, signal.SIGKILL)
 
-    def ask(self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0, port: int = 7) -> bytes:
+    def ask(
+        self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0, port: int = 7, timeout_s: int = 2
+    ) -> bytes:
         """The world, from the cluster's network or that of one of its processes."""
 
         def exchange() -> bytes:
             with socket.socket(type=kind) as client, suppress(OSError):
-                client.settimeout(2)
+                client.settimeout(timeout_s)
                 client.connect((ip, port))
                 client.sendall(b"hello")
                 if kind == socket.SOCK_STREAM:  # The response comes only afterwards.
@@ -245,6 +247,9 @@ def test_egress_works_with_each_helper_and_after_it_is_killed(
             wait_until(lambda answer=answer: answer() == b"you said hello", "an answer of this machine")
             wait_until(lambda way=way: made.may_ping() == (way in CARRIERS), f"ping to do as {way} can")
         carriers = made.carriers()
+        for pid in carriers:  # TCP does not depend on them.
+            os.kill(pid, signal.SIGSTOP)
+        assert made.ask(socket.SOCK_STREAM, timeout_s=30) == b"you said hello"
         os.kill(made.supervisor, signal.SIGKILL)
         wait_until(lambda: not any(map(find_process, carriers)), "the last carrier to end with the supervisor")
 
