@@ -66,9 +66,6 @@ def limits(cluster: GuestCluster, step: Step) -> str:
     is_enforced = {"cpu": cpu_percent < 15, "memory": reason == "OOMKilled", "pids": "Cannot fork" in log}
     enforced = {resource for resource in RESOURCES if is_enforced[resource]}
     seen = f"enforced are {sorted(enforced)} ({cpu_percent:.0f} % of a core, {reason})"
-    if cluster.engine == "process":
-        assert enforced <= {"memory"}, f"the manual says that this engine limits only memory, but {seen}"
-        return seen
     report = _doctor_without_trials(cluster, step)
     assert re.search("--engine oci +works", report), report
     unenforced = set(" ".join(re.findall(r"limits of (.+?) are not enforced", report)).split())

@@ -29,6 +29,7 @@ NEEDLESS_UNITS = (
     "systemd-binfmt.service",
     "modprobe@.service",
     "e2scrub_reap.service",
+    "postgresql.service",
     "getty.target",
     "timers.target",
 )

@@ -8,6 +8,8 @@ import re
 import shlex
 import sys
 import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from tests.machine import readme
 from tests.machine.clusters import SHARE, SMALLEST, GuestCluster, require_guest, run
@@ -27,7 +29,7 @@ def identity(system: System) -> str:
 
 def readme_examples(_: System) -> str:
     """Runs the README from `minik8s up` to the example of the store's client."""
-    try:
+    with _default_cluster("readme"):
         output = _type(readme.first_block()[1])
         assert "writes went on after" in output, output
         output = _type(readme.block("minik8s examples"))
@@ -35,9 +37,6 @@ def readme_examples(_: System) -> str:
         program = readme.block("from minik8s.store.client")
         output = _type(f"{readme.block('eval')}python -c {shlex.quote(program)}")
         assert "once and in order, across the failover" in output, output
-    finally:
-        run(f"cp -r ~{USER}/.local/share/minik8s/*/logs {SHARE}/logs-readme", check=False)
-        _type("minik8s down --delete")
     return "a pod answers, and a watch survives a failover"
 
 
@@ -46,6 +45,22 @@ def pytest_example(_: System) -> str:
     output = _type(f'cd "$(mktemp -d)"; echo {test} >test_example.py; pytest')
     assert " 1 passed" in output, output
     return output.splitlines()[-1].strip("= ")
+
+
+def postgres(_: System) -> str:
+    """A synchronous replica copies its primary through a Service. Neither runs as root."""
+    value = uuid.uuid4().hex
+    psql = "bash /config/run.sh psql --no-align --tuples-only --command"
+    with _default_cluster("postgres"):
+        _type(f"""minik8s up {SMALLEST}
+            kubectl apply -f tests/programs/postgres.yaml
+            kubectl rollout status statefulset/replica --timeout=150s""")
+        insertion = f"SET synchronous_commit = remote_apply; CREATE TABLE notes AS SELECT '{value}'"
+        _type(f'kubectl exec replica-0 -- {psql} "{insertion}" --host=primary')
+        output = _type(f"kubectl exec replica-0 -- {psql} 'SELECT pg_is_in_recovery(), * FROM notes'")
+        assert output.strip() == f"t|{value}", output
+        _check_limits("primary-0")
+    return "the replica has the primary's row, and the limits are those of a cgroup that the container reads"
 
 
 def claim(engine: str) -> str:
@@ -91,11 +106,35 @@ STEPS = {
     "identity": identity,
     "readme": readme_examples,
     "pytest": pytest_example,
+    "postgres": postgres,
     "claim-process": lambda _: claim("process"),
     "claim-oci": lambda _: claim("oci"),
     "demo": demo,
     "doctor": doctor,
 }
+
+
+@contextmanager
+def _default_cluster(step: str) -> Iterator[None]:
+    """Deletes the cluster that the block has started, and saves its logs and events first."""
+    try:
+        yield
+    except Exception:
+        _type("kubectl get events || true")
+        raise
+    finally:
+        run(f"cp -r ~{USER}/.local/share/minik8s/*/logs {SHARE}/logs-{step}", check=False)
+        _type("minik8s down --delete")
+
+
+def _check_limits(pod: str) -> None:
+    """Compares the limits of postgres.yaml with those that the container reads, and with the kernel's."""
+    expected = [str(256 * 2**20), "100000", "100000"]
+    seen = _type(f"kubectl exec {pod} -- cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max")
+    assert seen.split() == expected, seen
+    cgroup = run("grep -lx postgres /proc/[0-9]*/comm | sed -n '1s/comm/cgroup/p' | xargs cut -d: -f3").strip()
+    enforced = run(f"cd '/sys/fs/cgroup{cgroup}'; cat memory.max cpu.max")
+    assert enforced.split() == expected, f"{cgroup}: {enforced}"
 
 
 def _run_pod(cluster: GuestCluster, name: str, script: str) -> str:

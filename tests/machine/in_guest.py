@@ -58,8 +58,7 @@ def _check_cluster(report: Report, cluster: GuestCluster, step: Step) -> None:
         report.check(durability.after_shutdown, cluster)
     if durability.was_cut(cluster):
         report.check(durability.after_power_cut, cluster)
-    if cluster.engine == "oci" or step is STEPS[0]:
-        report.check(checks.limits, cluster, step)
+    report.check(checks.limits, cluster, step)
     if step.tries_daily_use:
         report.check(checks.readme_example, cluster)
         report.check(checks.service_name, cluster)

@@ -21,7 +21,7 @@ class Step:
     tries_daily_use: bool = False
     loads_image: bool = False  # just before the power cut
     ends_with_power_cut: bool = True  # otherwise with a shutdown
-    # The limits that `--engine oci` must enforce.
+    # The limits that both engines must enforce.
     limits_of_root: str = "cpu memory pids"
     limits_of_user: str = "cpu memory pids"
 

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-# What the manual tells a user to install, apart from the OCI runtime. The README's example calls curl.
-USER_PACKAGES = "ca-certificates nftables conntrack iproute2 uidmap curl"
+# The README's example calls curl. PostgreSQL refuses to run as root, so its pods need uidmap.
+USER_PACKAGES = "ca-certificates curl postgresql uidmap"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,7 +53,7 @@ SELINUX = System(
     name="selinux",
     description="Debian 13, with SELinux enforcing and firewalld",
     suite="trixie",
-    packages=f"{USER_PACKAGES} runc sudo selinux-basics selinux-policy-default firewalld",
+    packages=f"{USER_PACKAGES} runc sudo selinux-basics selinux-policy-default firewalld nftables",
     # Debian's policy keeps firewalld from answering its own unit and firewall-cmd, so that it does not start. It also
     # lets logind open sessions only for login and sshd, while the tour logs in with runuser.
     setup="""
