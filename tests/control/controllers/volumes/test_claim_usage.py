@@ -27,3 +27,13 @@ async def test_bound_claim_is_unused_unless_an_unfinished_pod_names_it() -> None
         assert await unused(client) == "False"
         await client.patch(PODS, "web", {"status": {"phase": "Succeeded"}}, namespace="default", subresource="status")
         assert await unused(client) == "True"
+
+        held = {"name": "held", "finalizers": ["example.com/hold"]}
+        await client.create(PODS, pod_document(spec={"volumes": volumes}) | {"metadata": held}, namespace="default")
+        await client.delete(PODS, "held", namespace="default")
+        for state, expected in ({"running": {}}, "False"), ({"terminated": {"exitCode": 0}}, "True"):
+            name = pod_document()["spec"]["containers"][0]["name"]
+            container = {"name": name, "image": "a", "imageID": "", "ready": False, "restartCount": 0, "state": state}
+            status = {"status": {"containerStatuses": [container]}}
+            await client.patch(PODS, "held", status, namespace="default", subresource="status")
+            assert await unused(client) == expected

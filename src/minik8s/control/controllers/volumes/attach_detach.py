@@ -30,7 +30,7 @@ from minik8s.api.core_v1 import (
     Pod,
 )
 from minik8s.api.meta_v1 import is_terminating, key_of
-from minik8s.api.pod_phases import has_ended
+from minik8s.api.pod_phases import is_done_with_volumes
 from minik8s.api.storage_v1 import CSIDRIVERS, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached
@@ -201,7 +201,7 @@ class AttachDetachController:
 
     def _needed_volumes(self, node: str) -> list[VolumeToAttach]:
         """Returns the volumes that pods on a node use and that need to be attached."""
-        pods = [pod for pod in self._pods.by_index("claims-on", node) if not _is_pod_terminated(pod)]
+        pods = [pod for pod in self._pods.by_index("claims-on", node) if not is_done_with_volumes(pod)]
         volumes = self._desired.update_node(node, ((pod, self._claimed_volumes(pod)) for pod in pods))
         return [volume for volume in volumes if must_be_attached(self._drivers.get(volume.driver))]
 
@@ -321,19 +321,6 @@ def _attachment_document(volume: VolumeToAttach, node: str) -> dict[str, Any]:
 
 def _is_attached(attachment: VolumeAttachment) -> bool:
     return attachment.status is not None and bool(attachment.status.attached) and not is_terminating(attachment)
-
-
-def _is_pod_terminated(pod: Pod) -> bool:
-    """Whether a pod has finished, or is being deleted and has no running container, as upstream's IsPodTerminated."""
-    if has_ended(pod):
-        return True
-    if not pod.metadata.deletionTimestamp:
-        return False
-    status = pod.status
-    if status is None:
-        return True
-    groups = (status.initContainerStatuses, status.containerStatuses, status.ephemeralContainerStatuses)
-    return not any(container.state and container.state.running for group in groups for container in group or ())
 
 
 def _is_node_ready(node: Node | None) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from minik8s.api.conditions import condition_patch, condition_status
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolumeClaim, Pod
 from minik8s.api.meta_v1 import is_terminating, key_of
-from minik8s.api.pod_phases import has_ended
+from minik8s.api.pod_phases import is_done_with_volumes
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -56,8 +56,8 @@ class ClaimUsageController:
 
 
 def _needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Whether a pod names the claim and has not ended. Unlike for the claim's protection, it needs no node."""
-    if has_ended(pod):
+    """Whether a pod names the claim and is not done with it. Unlike for the claim's protection, it needs no node."""
+    if is_done_with_volumes(pod):
         return False
     uses = [use for use in volume_matching.pod_volume_claims(pod) if use.name == claim.metadata.name]
     return any(not use.is_own or not volume_matching.ephemeral_claim_owner_error(pod, claim) for use in uses)
