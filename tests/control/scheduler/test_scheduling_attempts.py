@@ -295,13 +295,16 @@ async def test_preemptor_ends_the_nominations_of_pods_with_a_lower_priority():
         assert (api.terminating(), api.nominated()) == ({"victim"}, {"high": "n1"})
 
 
+@pytest.mark.parametrize(
+    ("cpu", "nominated", "evicted"), [("4", "n2", {"victim", "small", "second"}), ("3", "n1", {"victim"})]
+)
 @in_virtual_time
-async def test_pod_that_loses_its_nomination_preempts_on_another_node():
-    pods = VICTIM, pod("second", "3", on="n2", priority=1), pod("middle", "3", priority=5)
-    async with fake_cluster(*pods, nodes=[node(), node("n2")]) as api:
+async def test_pod_loses_its_nomination_and_preempts_elsewhere_only_if_the_preemptor_evicts(cpu, nominated, evicted):
+    running = VICTIM, pod("small", "1", on="n1"), pod("second", "3", on="n2", priority=1)
+    async with fake_cluster(*running, pod("middle", "3", priority=5), nodes=[node(), node("n2")]) as api:
         assert api.nominated() == {"middle": "n1"}
-        await api.add("pods", high())
-        assert api.nominated() == {"high": "n1", "middle": "n2"}
+        await api.add("pods", pod("high", cpu, priority=10))
+        assert (api.nominated(), api.terminating()) == ({"high": "n1", "middle": nominated}, evicted)
 
 
 @in_virtual_time

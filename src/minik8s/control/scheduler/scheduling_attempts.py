@@ -471,7 +471,9 @@ class SchedulingAttemptRunner:
 
         `counted` has the UIDs of the pods that the cycle has seen on the nominated node.
         """
-        displaced = self._nominations.lower_priority_pods(info.priority, outcome.node) if outcome.victims else []
+        # As upstream, a preemptor whose victims are all terminating already ends no nomination.
+        is_evicting = any(not victim.pod.metadata.deletionTimestamp for victim in outcome.victims)
+        displaced = self._nominations.lower_priority_pods(info.priority, outcome.node) if is_evicting else []
         for pod in displaced:
             self._nominations.delete(pod.uid)
         not_evicted = {victim.uid for victim in outcome.victims}
