@@ -12,7 +12,7 @@ from tests.conformance.controllers import stories
 from tests.conformance.controllers.actions import OBSERVED_GROUPS, StoryActions
 from tests.conformance.controllers.observation import StoryObserver
 
-# Kubernetes 1.36 has changed the formula of this score, so both sides do without it.
+# The stories were recorded without this score.
 SCHEDULER_CONFIGURATION = b"""
 apiVersion: kubescheduler.config.k8s.io/v1
 kind: KubeSchedulerConfiguration

@@ -5,9 +5,6 @@ Each kubeconfig belongs to a new control plane of Kubernetes without kubelets. I
     kube-apiserver           --disable-admission-plugins=ServiceAccount,TaintNodesByCondition
     kube-controller-manager  --node-monitor-grace-period=1h --kube-api-qps=2000 --kube-api-burst=2000
     kube-scheduler           the same limits, and `player.SCHEDULER_CONFIGURATION`
-
-Kubernetes 1.34 also needs the feature gates DeploymentReplicaSetTerminatingReplicas, PodTopologyLabelsAdmission,
-NominatedNodeNameForExpectation and ClearingNominatedNodeNameAfterBinding, which are on in 1.36.
 """
 
 import asyncio

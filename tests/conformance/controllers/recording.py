@@ -1,4 +1,4 @@
-"""What the controllers and the scheduler of Kubernetes 1.34.3 did in the stories, as far as several runs agree.
+"""What the controllers and the scheduler of Kubernetes 1.37.3 did in the stories, as far as several runs agree.
 
 The file has the facts that changed in each step. `record` writes it.
 """

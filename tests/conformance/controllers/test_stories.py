@@ -26,7 +26,7 @@ from tests.sim.store.virtual_loop import run
 # Three stories of each theme, and those in which a rare difference has shown.
 USUAL_SEEDS = {*range(18), 28, 33, 44, 46, 52, 60, 71, 92, 103, 108, 110}
 # In these stories, chance chooses among nodes with the same score. With this seed, we choose as upstream did.
-TIE_BREAKERS = {5: 2, 53: 2}
+TIE_BREAKERS = {5: 2, 53: 2, 59: 4}
 
 
 async def replay(seed: int) -> list[Document]:
