@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines.engine import EngineContainerSpec
+from minik8s.node.runtime.engines.engine import ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits import shown_limits
 from minik8s.node.runtime.engines.limits.container_cgroups import ContainerCgroup
 from minik8s.node.runtime.engines.limits.own_cgroups import UNIFIED, parse_own_cgroups
@@ -128,6 +128,35 @@ def test_only_the_limits_that_a_cgroup_of_version_2_lacks_are_covered(
     assert [str(Path(cover["destination"]).relative_to("/sys/fs/cgroup")) for cover in covers] == covered
     if "memory" not in controllers:
         assert (tmp_path / "limits/memory.max").read_text() == f"{MIB}\n"
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("memory.limit_in_bytes", {"1048576"}),
+        ("memory.memsw.limit_in_bytes", {"1048576"}),
+        ("memory.usage_in_bytes", {"8192"}),
+        ("memory.stat", {"hierarchical_memory_limit 1048576", "total_rss 8192", "total_inactive_file 0"}),
+        ("cpuacct.usage", {"7000"}),
+        ("memory.max", {"1048576"}),
+        ("memory.current", {"8192"}),
+        ("cpu.stat", {"usage_usec 7"}),
+    ],
+)
+def test_plain_files_have_the_current_limits_and_usage(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, expected: set[str]
+) -> None:
+    is_unified = name in ("memory.max", "memory.current", "cpu.stat")
+    monkeypatch.setattr(shown_limits, "read_own_cgroups", lambda: {UNIFIED if is_unified else "memory": tmp_path})
+    bundle = EngineContainerSpec("c", tmp_path, cri.ContainerConfig(), "s", cri.PodSandboxConfig())
+    shown_limits.prepare(bundle, ContainerCgroup())
+
+    changes = cri.LinuxContainerResources(memory_limit_in_bytes=MIB)
+    shown_limits.show_limits(bundle, changes)
+    bundle.config.linux.resources.MergeFrom(changes)
+    shown_limits.show_usages([bundle], {"c": ContainerResourceUsage(7000, 8192, 8192, 8192, 0, 0)})
+    lines = set((tmp_path / "limits" / name).read_text().splitlines())
+    assert expected <= lines if name.endswith(".stat") else expected == lines
 
 
 HYBRID = b"""\

@@ -20,7 +20,12 @@ from minik8s.node.runtime.engines.limits.own_cgroups import UNIFIED, read_own_cg
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 _DIRECTORY = "limits"
-_NO_LIMIT_BYTES = 2**63 - os.sysconf("SC_PAGE_SIZE")  # as version 1 reports it
+_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")  # the usage before the first measurement, as Java takes 0 for an error
+_NO_LIMIT_BYTES = 2**63 - _PAGE_BYTES  # as version 1 reports it
+# Counters of `memory.stat` that programs add to the memory in use, or subtract from it. They may fail without one.
+_UNUSED = ("inactive_anon", "active_file", "inactive_file", "unevictable", "shmem")
+_UNUSED_IN_VERSION_1 = (*_UNUSED, "cache", "mapped_file", "dirty", "writeback", "swap")
+_UNUSED_IN_VERSION_2 = (*_UNUSED, "file", "file_mapped", "file_dirty", "kernel", "sock", "slab", "slab_reclaimable")
 _FLAGS = ("nosuid", "noexec", "nodev")
 
 
@@ -31,8 +36,9 @@ def prepare(bundle: EngineContainerSpec, cgroup: ContainerCgroup) -> list[Docume
     """
     directories = cgroup.directories if UNIFIED in cgroup.directories else read_own_cgroups() | cgroup.directories
     is_unified = not directories or UNIFIED in directories
-    texts = _limit_texts(bundle.config.linux.resources, is_unified=is_unified)
-    texts |= _memory_texts(0, is_unified=is_unified) | _cpu_texts(0, is_unified=is_unified)
+    resources = bundle.config.linux.resources
+    texts = _limit_texts(resources, is_unified=is_unified)
+    texts |= _memory_texts(resources, _PAGE_BYTES, is_unified=is_unified) | _cpu_texts(0, is_unified=is_unified)
     texts = {name: text for name, text in texts.items() if controller_of(name) not in cgroup.controllers}
     if texts and is_unified:
         texts["cgroup.controllers"] = "cpuset cpu memory pids"
@@ -60,7 +66,7 @@ def show_limits(bundle: EngineContainerSpec, changes: LinuxContainerResources) -
 def show_memory(bundle: EngineContainerSpec, used_bytes: int) -> None:
     """Shows how much memory a running container uses."""
     for is_unified in (True, False):
-        _rewrite(bundle, _memory_texts(used_bytes, is_unified=is_unified))
+        _rewrite(bundle, _memory_texts(bundle.config.linux.resources, used_bytes, is_unified=is_unified))
 
 
 def show_usages(containers: Iterable[EngineContainerSpec], usages: Mapping[str, ContainerResourceUsage]) -> None:
@@ -80,10 +86,15 @@ def _limit_texts(resources: LinuxContainerResources, *, is_unified: bool) -> dic
     return texts | {"memory.limit_in_bytes": memory, "memory.memsw.limit_in_bytes": memory}
 
 
-def _memory_texts(used_bytes: int, *, is_unified: bool) -> dict[str, str]:
-    """Programs subtract the files in `memory.stat` from the usage, which has none here."""
-    counters = dict.fromkeys(("anon", "rss", "total_rss"), used_bytes)
-    counters |= dict.fromkeys(("file", "cache", "inactive_file", "total_cache", "total_inactive_file"), 0)
+def _memory_texts(resources: LinuxContainerResources, used_bytes: int, *, is_unified: bool) -> dict[str, str]:
+    """Shows all usage as memory that the kernel cannot drop. With version 1, .NET finds its limit in `memory.stat`."""
+    if is_unified:
+        counters = dict.fromkeys(("anon", "active_anon"), used_bytes) | dict.fromkeys(_UNUSED_IN_VERSION_2, 0)
+    else:
+        own = dict.fromkeys(("rss", "active_anon"), used_bytes) | dict.fromkeys(_UNUSED_IN_VERSION_1, 0)
+        limit_bytes = resources.memory_limit_in_bytes or _NO_LIMIT_BYTES
+        limits = dict.fromkeys(("hierarchical_memory_limit", "hierarchical_memsw_limit"), limit_bytes)
+        counters = own | limits | {f"total_{name}": number for name, number in own.items()}
     names = ("memory.current",) if is_unified else ("memory.usage_in_bytes", "memory.memsw.usage_in_bytes")
     stat = "\n".join(f"{name} {number}" for name, number in counters.items())
     return dict.fromkeys(names, str(used_bytes)) | {"memory.stat": stat}
