@@ -119,6 +119,46 @@ def test_without_a_cgroup_the_runtime_gets_each_limit_of_the_pod_that_is_above_i
     asyncio.run(main())
 
 
+@in_virtual_time
+async def test_the_runtime_gets_the_sum_of_the_containers_limits_before_they_grow():
+    scene = Scene(has_cgroup=False)
+    await scene.change(limited_pod("1", memory="200Mi"))
+    await scene.change(limited_pod("1", memory="300Mi"))
+    assert scene.runtime.pod_limits_mib == [200, 300]
+    granted = await scene.change(limited_pod("1", memory="150Mi"))
+    assert scene.runtime.pod_limits_mib == [200, 300]
+    await scene.give(granted)
+    assert scene.runtime.pod_limits_mib == [200, 300, 150]
+
+
+@in_virtual_time
+async def test_restarted_kubelet_does_not_lower_the_pod_s_memory_limit_below_its_usage():
+    scene = Scene(has_cgroup=False)
+    status = {
+        "conditions": [{"type": "PodResizeInProgress", "status": "True", "reason": "Error"}],
+        "resources": {"limits": {"memory": "1Gi"}},
+    }
+    container = {"name": "c", "resources": {"limits": {"memory": "50Mi"}}}
+    await scene.change(api_pod(containers=[container], resources={"limits": {"memory": "60Mi"}}, status=status))
+    assert (scene.runtime.pod_limits_mib, scene.conditions) == ([1024], ["PodResizeInProgress Error"])
+
+
+@in_virtual_time
+async def test_container_gets_the_limit_of_its_pod_that_was_raised_while_the_kubelet_was_down():
+    scene = Scene()
+    status = {
+        "observedGeneration": 1,
+        "resources": {"limits": {"memory": "200Mi"}},
+        "containerStatuses": [reported(containerID="x://c0", resources={})],
+    }
+    pod = api_pod(containers=[{"name": "c"}], resources={"limits": {"memory": "1Gi"}}, status=status)
+    pod.metadata.generation = 2
+    granted = await scene.change(pod)
+    assert scene.conditions == ["PodResizeInProgress"]
+    await scene.give(granted)
+    assert scene.conditions == []
+
+
 def test_the_pod_s_memory_limit_is_not_lowered_below_its_usage():
     async def main() -> None:
         scene = Scene()

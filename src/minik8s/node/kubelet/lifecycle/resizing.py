@@ -74,7 +74,16 @@ def granted_resources_from_status(pod: Pod) -> dict[str, ResourceRequirements | 
     for status in (*(pod.status.initContainerStatuses or []), *(pod.status.containerStatuses or [])):
         if status.name in grant and status.resources:
             grant[status.name] = replace(status.resources, requests=status.allocatedResources)
+    if (whole := pod.spec.resources) and pod.status.resources:
+        requests = _actual_amounts(whole.requests, pod.status.allocatedResources)
+        limits = _actual_amounts(whole.limits, pod.status.resources.limits)
+        grant[_WHOLE_POD] = replace(whole, requests=requests, limits=limits)
     return grant
+
+
+def _actual_amounts[T](requested: dict[str, T] | None, totals: dict[str, T] | None) -> dict[str, T] | None:
+    """Returns the totals of a pod's status, without those that only its containers have asked for."""
+    return requested and {name: amount for name, amount in (totals or {}).items() if name in requested}
 
 
 def with_granted_resources(pod: Pod, grant: Grant) -> Pod:

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import Container, Pod
+from minik8s.api.core_v1 import Container, Pod, ResourceRequirements
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.kit.time.clock import Clock
@@ -77,6 +77,7 @@ class PodResizer:
         self._told: tuple[str, LinuxContainerResources] | None = None  # the sandbox that has got them, and which
         self._pod: Pod | None = None
         self._grant: resizing.Grant | None = None
+        self._whole_at_start: ResourceRequirements | None = None  # the pod's own resources before this kubelet's grants
         self._pending: ResizeProgress | None = None
         self._deferred_at_s = 0.0
         self._in_progress: ResizeProgress | None = None
@@ -97,9 +98,9 @@ class PodResizer:
         if self._grant is None:
             self._grant = resizing.granted_resources_from_status(pod)
             granted = resizing.with_granted_resources(pod, self._grant)
+            self._whole_at_start = granted.spec.resources
             self.pod_level_resources = resources.pod_level_resource_status(granted)
-            if self._set_cgroup or pod.spec.resources:
-                self._cgroup_limits = resources.pod_cgroup_resources(granted)
+            self._cgroup_limits = resources.pod_cgroup_resources(granted)
         return resizing.with_granted_resources(pod, self._grant)
 
     async def grant_pending_resize(self) -> Pod | None:
@@ -141,13 +142,16 @@ class PodResizer:
         running = {attempt.id: attempt for attempt in view.containers if attempt.state == "running"}
         self.retry_at_s = min(self.retry_at_s, self._clock.now_s() + RETRY_S)  # The clock may have been set back.
         self.actuated_resources = {
-            container_id: self.actuated_resources.get(container_id) or _resources_from_status(pod, attempt)
+            container_id: self.actuated_resources.get(container_id)
+            or _resources_from_status(pod, attempt, self._whole_at_start)
             for container_id, attempt in running.items()
             if find_container(pod, attempt.name)
         }
         if self._in_progress:
             await self._complete_resize_if_done(pod, running)
-        if pod.spec.resources and (sandbox := view.ready_sandbox):
+        # The sum of its containers' limits also binds a pod's files in memory, and its ephemeral containers.
+        is_limited = pod.spec.resources or self._cgroup_limits.memory_limit_in_bytes
+        if is_limited and (sandbox := view.ready_sandbox):
             await self._tell_runtime(sandbox.id)
 
     async def _tell_runtime(self, sandbox_id: str) -> None:
@@ -216,7 +220,7 @@ class PodResizer:
     async def _pod_memory_limit_error(self, pod: Pod, container_ids: Iterable[str], limit: int) -> str:
         """Returns why the memory limit of the pod's cgroup cannot be lowered; "" if it can. A limit of 0 is none."""
         current_limit = self._cgroup_limits.memory_limit_in_bytes
-        if not (self._set_cgroup or pod.spec.resources) or not limit or 0 < current_limit <= limit:
+        if not limit or 0 < current_limit <= limit:
             return ""
         used = sum([await self._cri.memory_usage_bytes(container_id) for container_id in container_ids])
         return _memory_limit_message("pod ", limit, used) if used >= limit else ""
@@ -264,12 +268,16 @@ def _memory_limit_message(owner: str, limit: int, used: int) -> str:
     )
 
 
-def _resources_from_status(pod: Pod, running: ContainerView) -> ActuatedResources:
-    """Returns the resources of a container from its last status in the API, else those that were granted."""
+def _resources_from_status(pod: Pod, running: ContainerView, whole: ResourceRequirements | None) -> ActuatedResources:
+    """Returns the resources of a container from its last status in the API, else those that were granted.
+
+    That status leaves out the limits that the container has from its pod, whose resources were `whole` then.
+    """
     container = find_container(pod, running.name)
     assert container is not None
     statuses = [*(pod.status.initContainerStatuses or []), *(pod.status.containerStatuses or [])] if pod.status else []
     for status in statuses:
         if (status.containerID or "").endswith(f"//{running.id}") and status.resources:  # RUNTIME://ID
-            return resizing.fully_actuated_resources(pod, replace(container, resources=status.resources))
+            earlier = replace(pod, spec=replace(pod.spec, resources=whole))
+            return resizing.fully_actuated_resources(earlier, replace(container, resources=status.resources))
     return resizing.fully_actuated_resources(pod, container)
