@@ -1,7 +1,8 @@
 """Measures the memory of a container's processes in /proc, for memory_limits.py.
 
 Memory counts as with cgroups at their limit: what a container has allocated or shares, but neither files nor memory
-that it has given back, which the kernel would drop instead. All functions block.
+that it has given back, which the kernel would drop instead. limits/memory_files.py counts the files that are in memory,
+as a process may map those of another container. All functions block.
 """
 
 import ctypes
@@ -23,8 +24,7 @@ _ANONYMOUS = re.compile(rb"^Pss_Anon:\s+(\d+)", re.MULTILINE)
 _GIVEN_BACK = re.compile(rb"^LazyFree:\s+(\d+)", re.MULTILINE)
 # The heading of a shared mapping in `smaps`, with one of the kernel's names for shared memory, and its line `Pss`.
 _SHARED = re.compile(
-    rb"^\S+ ...s \S+ \S+ \d+ +(?:/dev/zero|/dev/shm/|/SYSV|/memfd:|\[anon_shmem:).*\n(?:.*\n)*?Pss:\s+(\d+)",
-    re.MULTILINE,
+    rb"^\S+ ...s \S+ \S+ \d+ +(?:/dev/zero|/SYSV|/memfd:|\[anon_shmem:).*\n(?:.*\n)*?Pss:\s+(\d+)", re.MULTILINE
 )
 
 
@@ -45,6 +45,17 @@ def is_above_limit(pids: Sequence[int], limit_bytes: int) -> bool:
 def proportional_bytes(pids: Sequence[int]) -> int:
     """Returns the share that processes have of the memory in use."""
     return sum(_measure(_proportional_kib, pid) for pid in pids) * 1024
+
+
+def mapped_bytes(pids: Sequence[int], device: int) -> int:
+    """Returns the part of `proportional_bytes` that is the files of the tmpfs with this device number."""
+    name = b"%02x:%02x" % (os.major(device), os.minor(device))
+    mappings = re.compile(rb"^\S+ ...s \S+ %s .*\n(?:.*\n)*?Pss:\s+(\d+)" % name, re.MULTILINE)
+
+    def mapped_kib(pid: int) -> int:
+        return _sum_of(mappings, Path(f"/proc/{pid}/smaps").read_bytes())
+
+    return sum(_measure(mapped_kib, pid) for pid in pids) * 1024
 
 
 def _measure(measure: Callable[[int], int], pid: int) -> int:

@@ -8,6 +8,7 @@ containers. The runtime must be root of a user namespace for that, as `minik8s u
 import os
 import socket
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 
 from minik8s.api.nodes import runtime_version
 from minik8s.kit.linux import kernel
@@ -34,6 +35,7 @@ from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_pro
 from minik8s.node.runtime.engines.limits import container_cgroups, shown_limits
 from minik8s.node.runtime.engines.limits.memory_limits import MemoryLimitWatcher
 from minik8s.node.runtime.engines.oci import overlay
+from minik8s.node.runtime.engines.oci.sandbox import shared_memory_directory
 from minik8s.node.runtime.engines.oci.sandboxes import NetworkedSandboxes
 from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
@@ -81,7 +83,7 @@ class ProcessEngine:
         self._sandboxes = (
             LoopbackSandboxes(state) if self._confinement else NetworkedSandboxes(state, options, has_own_users=True)
         )
-        self._memory_limits = MemoryLimitWatcher(self._list_pids, self.kill)
+        self._memory_limits = MemoryLimitWatcher(self._list_pids, self.kill, partial(shared_memory_directory, state))
 
     def has_recursive_readonly(self, handler: str) -> bool:
         return not self._confinement and recursive_readonly.is_supported()
@@ -128,10 +130,13 @@ class ProcessEngine:
         container_cgroups.remove(bundle)
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
-        if bundles.is_image_container(bundle.home):
-            program = await self._images.start(bundle)
-        else:
-            program = await self._confined.start(bundle)
+        if not container_cgroups.limits_all_memory(bundle):
+            self._memory_limits.expect(bundle)
+        try:
+            program = await self._engine_for(bundle).start(bundle)
+        except BaseException:
+            self._memory_limits.finish(bundle, None)
+            raise
         self._watch_memory(bundle)
         return program
 
@@ -165,8 +170,9 @@ class ProcessEngine:
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = container_cgroups.usages(containers)
         in_namespaces, others = _by_isolation([bundle for bundle in containers if bundle.id not in usages])
-        usages = {**usages, **self._images.usage(in_namespaces), **self._confined.usage(others)}
-        shown_limits.show_usages(in_namespaces, usages)
+        measured = self._memory_limits.with_files(in_namespaces, self._images.usage(in_namespaces))
+        usages = {**usages, **measured, **self._confined.usage(others)}
+        shown_limits.show_usages(containers, usages)  # A cgroup for memory may lack the controller for CPU.
         return usages
 
     def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:

@@ -96,6 +96,40 @@ def test_processes_with_which_the_runtime_enters_a_container_do_not_count(tmp_pa
     asyncio.run(main())
 
 
+@needs_user_namespaces
+@pytest.mark.own_node
+def test_files_in_memory_count_once_for_their_writer_and_then_for_its_pod(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
+    fill = "head -c 50M /dev/zero >/dev/shm/file"
+    read = "import mmap, time; file = open('/dev/shm/file', 'r+b'); data = mmap.mmap(file.fileno(), 0); data[::4096]"
+    reader = f"{read}; print('holds', flush=True); time.sleep(1000)"
+
+    async def used_mib(runtime, container: str) -> int:
+        response = await runtime.client._call(cri.ContainerStatsRequest(container_id=container))
+        return response.stats.memory.working_set_bytes.value // MIB
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            script = f'{fill}; exec python3 -c "{reader}"'
+            writer = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(80))
+            await until(lambda: "holds" in runtime.log_text("web"))
+            assert 50 <= await used_mib(runtime, writer) < 80
+            other = await runtime.launch(sandbox, pod, "other", "python3", "-c", reader, linux=limited(20))
+            await until(lambda: "holds" in runtime.log_text("web", "other"))
+            assert 50 <= await used_mib(runtime, writer) < 80
+
+            request = cri.UpdateContainerResourcesRequest(container_id=writer, linux=limited(45).resources)
+            await runtime.client._call(request)
+            assert (await runtime.ended("uid-web", writer)).reason == "OOMKilled"
+            assert (await runtime.status("uid-web", other)).state == "running"
+            await runtime.client.update_sandbox(sandbox, limited(45).resources)
+            assert (await runtime.ended("uid-web", other)).reason == "OOMKilled"
+
+    asyncio.run(main())
+
+
 @contextmanager
 def running(script: str) -> Iterator[int]:
     """Yields the PID of a Python program, which calls `ready` when it has its memory."""
@@ -113,8 +147,8 @@ def running(script: str) -> Iterator[int]:
         pytest.param(
             "name = f'/dev/shm/test-{os.getpid()}'; file = open(name, 'w+b'); os.unlink(name); file.truncate(SIZE); "
             "data = mmap.mmap(file.fileno(), 0); data.write(bytes(SIZE))",
-            True,
-            id="shared by name",
+            False,
+            id="file that counts for its writer",
         ),
         pytest.param(
             "import ctypes; libc = ctypes.CDLL(None); libc.shmat.restype = ctypes.c_void_p; "

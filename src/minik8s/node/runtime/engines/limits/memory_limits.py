@@ -1,6 +1,6 @@
 """Enforces the memory limits of containers and pods without a cgroup, by polling. A peak between two looks is missed.
 
-memory_usage.py says what counts.
+memory_usage.py and memory_files.py say what counts.
 """
 
 import asyncio
@@ -8,13 +8,15 @@ import itertools
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.runtime.engines.engine import ContainerExit, EngineContainerSpec
+from minik8s.node.runtime.engines.engine import ContainerExit, ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits import shown_limits
-from minik8s.node.runtime.engines.memory_usage import is_above_limit, proportional_bytes
+from minik8s.node.runtime.engines.limits.memory_files import MemoryFiles
+from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 log = get_logger(__name__)
@@ -30,15 +32,24 @@ ListPids = Callable[[Sequence[EngineContainerSpec]], Mapping[str, Sequence[int]]
 class MemoryLimitWatcher:
     """Kills the containers of one engine that are above their memory limits. It only polls while one has a limit."""
 
-    def __init__(self, list_pids: ListPids, kill: Callable[[EngineContainerSpec], None]) -> None:
+    def __init__(
+        self, list_pids: ListPids, kill: Callable[[EngineContainerSpec], None], shared_memory_of: Callable[[str], Path]
+    ) -> None:
+        """`shared_memory_of` returns the directory that is /dev/shm in the sandbox with an ID."""
         self._list_pids = list_pids
         self._kill = kill
+        self._files = MemoryFiles(shared_memory_of)
         self._containers: dict[str, EngineContainerSpec] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[None] | None = None
 
+    def expect(self, bundle: EngineContainerSpec) -> None:
+        """Counts the files of a container that is about to start. `watch` or `finish` must follow."""
+        self._files.add(bundle)
+
     def watch(self, bundle: EngineContainerSpec) -> None:
         """Begins to watch a running container. Its limit may change. Call it in the event loop."""
+        self._files.add(bundle)
         self._containers[bundle.id] = bundle
         self._loop = asyncio.get_running_loop()
         if _is_limited(bundle):
@@ -52,7 +63,21 @@ class MemoryLimitWatcher:
     def finish(self, bundle: EngineContainerSpec, end: ContainerExit | None) -> ContainerExit | None:
         """Stops watching an ended container. Returns its end, with the reason OOMKilled if that is why it ended."""
         self._containers.pop(bundle.id, None)
+        self._files.remove(bundle)
         return replace(end, reason="OOMKilled") if end and (bundle.home / _MARK).exists() else end
+
+    def with_files(
+        self, containers: Sequence[EngineContainerSpec], usages: Mapping[str, ContainerResourceUsage]
+    ) -> dict[str, ContainerResourceUsage]:
+        """Returns the usages of containers, by ID, with the files in memory of those that are watched. Blocks."""
+        writers = [bundle for bundle in containers if bundle.id in usages and self._files.charges(bundle)]
+        pids = self._list_pids(writers)
+        totals = dict(usages)
+        for bundle in writers:
+            usage = usages[bundle.id]
+            used_bytes = usage.memory_bytes + self._unmapped_file_bytes(bundle, pids.get(bundle.id, ()))
+            totals[bundle.id] = replace(usage, memory_bytes=used_bytes, working_set_bytes=used_bytes)
+        return totals
 
     def close(self) -> None:
         """Stops polling."""
@@ -76,20 +101,28 @@ class MemoryLimitWatcher:
         pids = self._list_pids(containers)
         self._kill_those_above_limit(containers, pids)
         for bundle in containers if shows_usage else ():
-            shown_limits.show_memory(bundle, proportional_bytes(pids.get(bundle.id, ())))
+            shown_limits.show_memory(bundle, self._used_bytes(bundle, pids.get(bundle.id, ())))
+
+    def _used_bytes(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
+        return proportional_bytes(pids) + self._unmapped_file_bytes(bundle, pids)
+
+    def _unmapped_file_bytes(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
+        return sum(max(0, size - mapped_bytes(pids, device)) for device, size in self._files.charges(bundle).items())
 
     def _kill_those_above_limit(
         self, containers: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]
     ) -> None:
         pods = defaultdict(list)  # only with the containers that stay
         for bundle in containers:
-            if _exceeds(pids.get(bundle.id, ()), bundle.config.linux.resources):
+            file_bytes = sum(self._files.charges(bundle).values())
+            if _exceeds(pids.get(bundle.id, ()), file_bytes, bundle.config.linux.resources):
                 self._kill_for_memory(bundle)
             else:
                 pods[bundle.sandbox_id].append(bundle)
         for members in pods.values():
             pod_pids = [pid for bundle in members for pid in pids.get(bundle.id, ())]
-            if _exceeds(pod_pids, members[0].sandbox.linux.resources):  # The kernel also chooses the largest.
+            if _exceeds(pod_pids, self._files.pod_bytes(members[0]), members[0].sandbox.linux.resources):
+                # The kernel also chooses the largest, by the memory of its processes.
                 self._kill_for_memory(max(members, key=lambda bundle: proportional_bytes(pids.get(bundle.id, ()))))
 
     def _kill_for_memory(self, bundle: EngineContainerSpec) -> None:
@@ -98,8 +131,9 @@ class MemoryLimitWatcher:
         self._kill(bundle)
 
 
-def _exceeds(pids: Sequence[int], resources: LinuxContainerResources) -> bool:
-    return resources.memory_limit_in_bytes > 0 and is_above_limit(pids, resources.memory_limit_in_bytes)
+def _exceeds(pids: Sequence[int], file_bytes: int, resources: LinuxContainerResources) -> bool:
+    limit_bytes = resources.memory_limit_in_bytes
+    return bool(pids) and limit_bytes > 0 and is_above_limit(pids, limit_bytes - file_bytes)
 
 
 def _is_limited(bundle: EngineContainerSpec) -> bool:

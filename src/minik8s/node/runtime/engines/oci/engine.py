@@ -17,6 +17,7 @@ import signal
 import socket
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -56,6 +57,7 @@ from minik8s.node.runtime.engines.oci import (
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, stop_signal
 from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.runc import Runc, check_program, find_program, last_logged_error
+from minik8s.node.runtime.engines.oci.sandbox import shared_memory_directory
 from minik8s.node.runtime.engines.oci.sandboxes import NetworkedSandboxes
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.process_records import read_process_identity
@@ -108,7 +110,8 @@ class OciEngine:
         self._images = ImageServiceWithSystemImage(self._store, clock, options.registry_network)
         self.warnings |= overlay.node_warnings(state.root)
         self._exec_count = 0
-        self._memory_limits = MemoryLimitWatcher(_list_pids, self.kill)
+        self._memory_limits = MemoryLimitWatcher(_list_pids, self.kill, partial(shared_memory_directory, state))
+        self._measures_memory = not self._has_cgroups or "memory" in self._host.missing
 
     def _cgroup_warnings(self) -> dict[str, str]:
         if not self._has_cgroups:
@@ -216,6 +219,8 @@ class OciEngine:
         command = self._runtime_for(bundle).run_command_line(bundle.id, bundle.home)
         task = ExecSpec(command, cwd=bundle.home, env={"PATH": TOOL_PATH})
         program = None
+        if self._measures_memory:
+            self._memory_limits.expect(bundle)
         try:
             await uncancellable_threads.run_to_completion(self._mount_root, bundle)
             self._check_pid_namespace(bundle)
@@ -290,7 +295,7 @@ class OciEngine:
                     usages[bundle.id] = usage
             elif init_pid := _init_pid(bundle.home):
                 without_cgroup[bundle.id] = init_pid
-        usages |= processes.usages(without_cgroup)
+        usages |= self._memory_limits.with_files(bundles, processes.usages(without_cgroup))
         shown_limits.show_usages(bundles, usages)
         return usages
 
@@ -298,7 +303,7 @@ class OciEngine:
         return overlay.writable_layer(bundle.home)
 
     def _watch_memory(self, bundle: EngineContainerSpec) -> None:
-        if not self._has_cgroups or "memory" in self._host.missing:
+        if self._measures_memory:
             self._memory_limits.watch(bundle)
 
     def _prepare_image(self, bundle: EngineContainerSpec) -> tuple[Image, list[Mount]]:

@@ -26,9 +26,15 @@ from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY
 from minik8s.node.runtime.engines.oci.network import CniNetworkManager
 from minik8s.node.runtime.engines.oci.runc import Runc
 from minik8s.node.runtime.errors import operation_failed
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import NamespaceMode, PodSandboxConfig, Protocol
 
 _GROUP_MAX = 2**31 - 1
+
+
+def shared_memory_directory(state: RuntimeStateStore, sandbox_id: str) -> Path:
+    """Returns where the /dev/shm of a sandbox is mounted, if it has one."""
+    return state.sandbox_directory(sandbox_id) / "shm"
 
 
 class OciSandbox:
