@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -104,6 +105,11 @@ def test_files_in_memory_count_once_for_their_writer_and_then_for_its_pod(tmp_pa
     read = "import mmap, time; file = open('/dev/shm/file', 'r+b'); data = mmap.mmap(file.fileno(), 0); data[::4096]"
     reader = f"{read}; print('holds', flush=True); time.sleep(1000)"
 
+    async def reads_its_usage(runtime, container: str) -> bool:
+        script = "cd /sys/fs/cgroup; cat memory.current memory/memory.usage_in_bytes 2>/dev/null"
+        _, output = await runtime.client.exec_sync(container, ["sh", "-c", script], 60)
+        return int(output.split()[0]) >= 50 * MIB
+
     async def used_mib(runtime, container: str) -> int:
         response = await runtime.client._call(cri.ContainerStatsRequest(container_id=container))
         return response.stats.memory.working_set_bytes.value // MIB
@@ -115,6 +121,7 @@ def test_files_in_memory_count_once_for_their_writer_and_then_for_its_pod(tmp_pa
             script = f'{fill}; exec python3 -c "{reader}"'
             writer = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(80))
             await until(lambda: "holds" in runtime.log_text("web"))
+            await until(partial(reads_its_usage, runtime, writer))
             assert 50 <= await used_mib(runtime, writer) < 80
             other = await runtime.launch(sandbox, pod, "other", "python3", "-c", reader, linux=limited(20))
             await until(lambda: "holds" in runtime.log_text("web", "other"))

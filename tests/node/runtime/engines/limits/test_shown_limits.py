@@ -162,6 +162,7 @@ def test_plain_files_have_the_current_limits_and_usage(
 HYBRID = b"""\
 36 27 0:32 / /sys/fs/cgroup rw - tmpfs tmpfs rw,mode=755
 37 36 0:33 / /sys/fs/cgroup/cpu,cpuacct rw shared:7 - cgroup cgroup rw,cpu,cpuacct
+38 36 0:34 / /sys/fs/cgroup/cpuset rw - cgroup cgroup rw,cpuset
 40 36 0:36 /docker/7 /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory
 46 36 0:42 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw
 """
@@ -175,9 +176,9 @@ DELEGATED = b"""\
     ("membership", "mountinfo", "expected"),
     [
         pytest.param(
-            "2:cpu,cpuacct:/user\n1:memory:/docker/7\n0::/user\n",
+            "3:cpuset:/\n2:cpu,cpuacct:/user\n1:memory:/docker/7\n0::/user\n",
             HYBRID,
-            {"cpu": "cpu,cpuacct/user", "cpuacct": "cpu,cpuacct/user", "memory": "memory"},
+            {"cpu": "cpu,cpuacct/user", "cpuacct": "cpu,cpuacct/user", "cpuset": "cpuset", "memory": "memory"},
             id="version 1",
         ),
         pytest.param("0::/a b/own\n", DELEGATED, {UNIFIED: "own"}, id="version 2, below a later mount"),
