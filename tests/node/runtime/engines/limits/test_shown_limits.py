@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import shutil
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,7 +15,8 @@ from minik8s.node.runtime.engines.limits.own_cgroups import UNIFIED, parse_own_c
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.waiting import until
-from tests.node.runtime.process import OWN_PROCESSES, Runtime, running_runtime, runtime_in_process
+from tests.node.runtime.node_namespaces import NodeNamespaces
+from tests.node.runtime.process import MINIK8S, OWN_PROCESSES, Runtime, running_runtime, runtime_in_process
 
 MIB = 1 << 20
 # As Java and Go do, it takes its cgroup from /proc/self/cgroup, and the first mount of that from mountinfo.
@@ -88,6 +91,23 @@ def test_limits_are_the_same_with_and_without_a_cgroup(who) -> None:
             await check_limits_and_usage(runtime)
 
     asyncio.run(main())
+
+
+@pytest.mark.long
+@needs_user_namespaces
+@pytest.mark.skipif(not shutil.which("runc"), reason="needs runc")
+def test_limits_of_the_engine_oci_can_change_without_a_cgroup(who) -> None:
+    home, options = who
+    if os.geteuid() == 0 and not options:
+        pytest.skip("root has cgroups")
+    node = NodeNamespaces(home, (), options.get("line", MINIK8S), options.get("env"))
+
+    async def main() -> None:
+        async with running_runtime(home, "--engine=oci", *node.flags, **options | {"line": node.line}) as runtime:
+            await check_limits_and_usage(runtime)
+
+    with closing(node):
+        asyncio.run(main())
 
 
 @pytest.mark.long

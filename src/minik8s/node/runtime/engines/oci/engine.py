@@ -279,7 +279,8 @@ class OciEngine:
         return container_exit
 
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
-        self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
+        if cgroup_path(bundle.home):  # Without a cgroup, runc refuses every limit.
+            self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
         shown_limits.show_limits(bundle, resources)
         self._memory_limits.notice_new_limit()
 
