@@ -4,22 +4,18 @@ from collections.abc import Callable, Container
 from pathlib import Path
 from typing import Protocol
 
-import msgspec
-
+from minik8s.cluster.changes.new_flags import send_flags, task_processes
 from minik8s.cluster.changes.task_changes import task_changes
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.plan import network
-from minik8s.cluster.processes.component_locks import health_mark_path
 from minik8s.cluster.processes.process_identity import Process, stop_processes
 from minik8s.cluster.processes.supervisor import GRACE_S
 from minik8s.cluster.processes.supervisor_state import SupervisorPlan, SupervisorState, read_state, send_new_plan
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.cluster.supervisor_plan import build_supervisor_plan
-from minik8s.kit.linux import durable_files
 from minik8s.kit.linux.privileges import has_id_of_machine_root
-from minik8s.kit.process import live_flags
 from minik8s.kit.process.file_locks import is_locked
 
 
@@ -47,14 +43,12 @@ def update_components(cluster: Cluster, directory: Path, wait: Waiter) -> None:
     wait(lambda: _has_plan(directory, plan, before), "the supervisor to apply the new plan")
 
     # From now on, a process that starts has the new flags.
-    files = {name: live_flags.flags_file(health_mark_path(directory, name)) for name in changes.new_flags}
-    for name, flags in changes.new_flags.items():
-        durable_files.replace_file(files[name], msgspec.json.encode(flags), is_synced=False)
-    processes = _task_processes(directory, plan)
+    have_taken_flags = send_flags(changes.new_flags, directory, plan)
+    processes = task_processes(directory, plan)
     ended = {name: processes[name] for name in changes.restarts if name in processes}
     for name, process in ended.items():
         process.kill(changes.restarts[name])
-    wait(lambda: _have_taken_flags(files, directory, plan), "the components to take their new flags")
+    wait(have_taken_flags, "the components to take their new flags")
     for name, process in ended.items():
         _wait_for_restart(name, process, cluster, directory, plan, wait)
 
@@ -87,25 +81,6 @@ def _has_plan(directory: Path, plan: SupervisorPlan, before: SupervisorState) ->
     return {task.name: task.command for task in state.tasks} == commands
 
 
-def _task_processes(directory: Path, plan: SupervisorPlan) -> dict[str, Process]:
-    """Return the process of each task that has one."""
-    by_component = {task.name: task.process for task in _running_state(directory).tasks}
-    return {task.name: process for task in plan.tasks if (process := by_component.get(task.component_names[0]))}
-
-
-def _have_taken_flags(files: dict[str, Path], directory: Path, plan: SupervisorPlan) -> bool:
-    """Whether no process has a file of flags left. Those that have one get the signal to read it."""
-    processes = _task_processes(directory, plan)
-    waiting = False
-    for name, file in files.items():
-        if name not in processes:  # It gets the flags when it starts.
-            file.unlink(missing_ok=True)
-        elif file.exists():
-            processes[name].kill(live_flags.SIGNAL)
-            waiting = True
-    return not waiting
-
-
 def _wait_for_restart(
     name: str, old: Process, cluster: Cluster, directory: Path, plan: SupervisorPlan, wait: Waiter
 ) -> None:
@@ -117,7 +92,7 @@ def _wait_for_restart(
     checked = [part for part in task.component_names if part.partition("-")[0] not in moved]
 
     def is_restarted() -> bool:
-        process = _task_processes(directory, plan).get(name)
+        process = task_processes(directory, plan).get(name)
         if process is None or process == old:
             return False
         return all(health.check_component_health(cluster, certificates, part, process.pid) == "ok" for part in checked)

@@ -3,6 +3,7 @@
 import os
 import signal
 import sys
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -23,6 +24,8 @@ from minik8s.cluster.processes.supervisor_state import SupervisedTask, Superviso
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.process.advice import advised_command
 from minik8s.kit.time.clock import SystemClock
+lazy from minik8s.cluster.changes.new_flags import send_flags
+lazy from minik8s.cluster.changes.task_changes import live_flags_between
 
 _APPLY_TIMEOUT_S = 30.0
 
@@ -111,19 +114,28 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
         concerns=lambda component: False,
     )
     wait(is_applied, "the supervisor to apply the new plan")
-    old_proxy = _proxy_with_old_ports(before, new_plan) if cluster.is_rootless else None
-    if old_proxy:
-        old_proxy.kill(signal.SIGTERM)
-        wait(lambda: _is_restarted_and_ready("proxy", old_proxy, cluster, directory), "the proxy to use the new ports")
+    if cluster.is_rootless:
+        wait(_update_proxy(before, new_plan, cluster, directory), "the proxy to use the new ports")
     removed: list[Process] = [task.process for task in before.tasks if task.process and task.name not in names]
     stop_processes(removed, GRACE_S)
 
 
-def _proxy_with_old_ports(state: SupervisorState, plan: SupervisorPlan) -> Process | None:
-    """Return the proxy for connections from this machine if its flags change. It reads them only at its start."""
+def _update_proxy(
+    state: SupervisorState, plan: SupervisorPlan, cluster: Cluster, directory: Path
+) -> Callable[[], bool]:
+    """Give the proxy for connections from this machine the flags of a plan. Returns the condition to wait for.
+
+    A restart resets the connections at all published ports, so it is only for flags that the proxy cannot take.
+    """
     (old,) = (task for task in state.tasks if task.name == "proxy")
     (new,) = (task for task in plan.tasks if "proxy" in task.component_names)
-    return old.process if old.command != new.command_of("proxy") else None
+    if old.process is None or old.command == new.command_of("proxy"):
+        return lambda: True
+    flags = live_flags_between(old.command, new.command_of("proxy"))
+    if flags and state.networks is not None and state.release == supervisor_state.own_release():
+        return send_flags({new.name: {"proxy": flags}}, directory, plan)
+    old.process.kill(signal.SIGTERM)
+    return partial(_is_restarted_and_ready, "proxy", old.process, cluster, directory)
 
 
 def other_environment_error(state: SupervisorState, directory: Path) -> str:

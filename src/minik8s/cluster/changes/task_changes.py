@@ -52,6 +52,13 @@ def task_changes(earlier: Sequence[SupervisorPlan], plan: SupervisorPlan, *, is_
     return TaskChanges(new_flags, restarts)
 
 
+def live_flags_between(old: Sequence[str], new: Sequence[str]) -> dict[str, str] | None:
+    """Return the flags that bring a running component from one command to another; None if it needs a restart."""
+    _, program, *args = new
+    live, fixed = _split_flags(args, _LIVE_FLAGS.get(program, ()))
+    return live if _split_flags(old[2:], list(live))[1] == fixed else None
+
+
 def _stop_signal(task: SupervisedTask) -> signal.Signals:
     programs = {program for _, program, *_ in task.commands}
     if "nodes" in programs or "standby" in programs:
