@@ -115,6 +115,15 @@ def test_new_node_of_kind_gets_a_name_of_kind_unless_it_has_had_another():
     assert steps(has_grown_before, nodes=3) == ["add the node node-2"]
 
 
+def test_only_node_that_is_left_loses_the_taint_of_the_control_plane():
+    taint = NodeTaint(key="node-role.kubernetes.io/control-plane", effect="NoSchedule")
+    listed = [NodeSettings(taints=[taint, GPU]), PLAIN]
+    expected = ["remove the node node-1", f"remove the taint {taint} from node-0"]
+    assert steps(recorded(node_settings=listed), nodes=1) == expected
+    assert steps(recorded(node_settings=listed), nodes=1, node_settings=listed) == expected
+    assert steps(recorded(node_settings=listed), node_settings=listed[:1]) == expected[:1]
+
+
 def test_missing_mount_of_a_node_is_refused(tmp_path):
     mount = NodeMount(node_path="/src", machine_path=str(tmp_path / "missing"))
     with pytest.raises(ClusterError, match="missing does not exist"):
@@ -173,6 +182,7 @@ def test_cluster_that_cannot_change_says_why(stored, running, refusal):
         ({"pods": [placed_pod()], "filled_empty_dirs": frozenset({("u", "data")})}, "--delete-emptydir-data"),
         ({"pods": [placed_pod(owner="")]}, "pod shop/web has no controller"),
         ({"volumes": [claimed_volume("node-0"), claimed_volume("node-0", "node-1"), claimed_volume()]}, ""),
+        ({"volumes": [claimed_volume("node-0", tied="node-1")]}, ""),
         ({"pods": [placed_pod(), placed_pod("node-0", owner="")]}, ""),
         ({"pods": [placed_pod(owner="") | {"status": {"phase": "Succeeded"}}]}, ""),
         ({"pods": [placed_pod(owner="DaemonSet")], "filled_empty_dirs": frozenset({("u", "data")})}, ""),
@@ -222,6 +232,11 @@ def test_mount_that_a_pod_uses_cannot_change(path, flags, is_refused):
     assert ["/usr:/src" in refusal and "shop/web" in refusal for refusal in found] == [True] * is_refused
 
 
+def test_pod_that_has_ended_needs_no_mount():
+    pod = placed_pod(volume={"hostPath": {"path": "/src"}}) | {"status": {"phase": "Succeeded"}}
+    assert refusals(recorded(mounts=[SOURCES]), RunningCluster(pods=[pod]), all_mounts=[]) == []
+
+
 def test_node_cannot_go_with_a_mount_that_an_evicted_pod_would_miss():
     cluster = recorded(node_settings=[PLAIN, NodeSettings(mounts=[SOURCES])])
     for owner, count in (("ReplicaSet", 1), ("DaemonSet", 0)):
@@ -234,6 +249,8 @@ def test_node_whose_taint_keeps_an_evicted_pod_away_needs_no_mount():
     cluster = recorded(nodes=3, node_settings=[NodeSettings(taints=[GPU]), worker, worker])
     pod = placed_pod("node-2", volume={"hostPath": {"path": "/src"}})
     assert refusals(cluster, RunningCluster(pods=[pod]), nodes=2) == []
+    wish = NodeSettings(taints=[replace(GPU, effect="PreferNoSchedule")])
+    assert refusals(replace(cluster, node_settings=[wish, worker, worker]), RunningCluster(pods=[pod]), nodes=2)
     pod["spec"]["tolerations"] = [{"operator": "Exists"}]
     assert refusals(cluster, RunningCluster(pods=[pod]), nodes=2)
 

@@ -81,6 +81,9 @@ def _with_nodes(cluster: Cluster, requested: RequestedLiveSettings) -> Cluster:
         stated = requested.node_settings[:nodes]
         _check_mounts_exist(stated)
     stated = [_without_mounts_at(settings, requested.unmounted_paths) for settings in stated]
+    listed = cluster.nodes if requested.node_settings is None else len(requested.node_settings)
+    if nodes == 1 < listed:  # As in kind, pods may run on a control plane that is the only node.
+        stated = [_without_control_plane_taint(settings) for settings in stated]
 
     kind_nodes = _kind_nodes(cluster, stated, nodes) if cluster.kind_nodes else []
     if kind_nodes:
@@ -92,6 +95,10 @@ def _with_nodes(cluster: Cluster, requested: RequestedLiveSettings) -> Cluster:
 
 def _without_mounts_at(settings: NodeSettings, paths: Sequence[str]) -> NodeSettings:
     return replace(settings, mounts=[mount for mount in settings.mounts if mount.node_path not in paths])
+
+
+def _without_control_plane_taint(settings: NodeSettings) -> NodeSettings:
+    return replace(settings, taints=[taint for taint in settings.taints if taint.key != _CONTROL_PLANE_ROLE])
 
 
 def _check_mounts_exist(nodes: Sequence[NodeSettings]) -> None:
