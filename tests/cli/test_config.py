@@ -56,7 +56,7 @@ def test_file_removes_no_node_from_a_stopped_cluster(data: Path) -> None:
     record = (data / "shop/cluster.json").read_bytes()
     result = run_up(data, f"{_HEADER}name: shop\nnodes: [{{role: worker}}]\n")
     assert result.exit_code == 1
-    assert "the node node-1, which the file removes" in result.stderr
+    assert "a file cannot remove the node node-1" in result.stderr
     assert (data / "shop/cluster.json").read_bytes() == record
 
 

@@ -132,6 +132,9 @@ def test_pod_keeps_its_process_and_its_connection_while_the_cluster_grows_and_sh
         for address in ((identity[0], 7000), ("host.minik8s.internal", open_port), ("shop.localhost", ingress)):
             assert in_web("bash", "-c", _CONNECT, *map(str, address)) == "connected"
 
+        owned.up("--stores=2")
+        assert echoes(connection)
+
         in_web("touch", "/cache/file")
         record = load_cluster(owned.directory)
         assert "is used by pod default/web-" in owned.up("--unmount=/src", check=False).stdout
@@ -153,3 +156,12 @@ def test_pod_keeps_its_process_and_its_connection_while_the_cluster_grows_and_sh
             socket.create_connection(("127.0.0.1", second))
         assert echoes(connection)
     assert identity_of_echo(owned) == identity
+
+    on_any_node = {"spec": {"replicas": 0, "template": {"spec": {"nodeSelector": None}}}}
+    owned.kubectl("patch", "deployment/web", "--patch", json.dumps(on_any_node))
+    loss = f"Deployment default/web has files in {sources}, and would start with the empty"
+    assert loss in owned.up("--unmount=/src", check=False).stdout
+    owned.down()
+    record = load_cluster(owned.directory)
+    assert loss in owned.up("--unmount=/src", check=False).stdout
+    assert load_cluster(owned.directory) == record

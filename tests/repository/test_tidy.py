@@ -49,7 +49,7 @@ ALLOWED = {
     "components": {"timeline", "cluster", "store", "control", "node", "client", "api", "kit", "wire"},
     "kind": {"cluster", "control", "client", "api", "kit"},
     "operators": {"client", "api", "kit"},
-    # It names `store` and `control` only as the modules that its supervisor loads before it forks.
+    # It names `store` and `control` as modules that its supervisor loads before it forks, and reads stopped members.
     "cluster": {"store", "control", "node", "client", "api", "kit", "wire"},
     "cluster_copy": {"cluster", "store", "control", "node", "client", "api", "kit", "wire"},
     "why": {"control", "client", "api", "kit"},

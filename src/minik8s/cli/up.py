@@ -56,9 +56,8 @@ from minik8s.kit.process.errors import StartError
 from minik8s.tools.install.flags import InstallFlags, split_program_command_lines
 lazy from minik8s.cli import up_copy, up_preview
 lazy from minik8s.cluster import force_new_cluster
-lazy from minik8s.cluster.changes.preview import preview_change
 lazy from minik8s.cluster.force_new_cluster import ForceNewClusterResult
-lazy from minik8s.cluster.live_change import change_running_cluster
+lazy from minik8s.cluster.live_change import change_running_cluster, check_change
 lazy from minik8s.store.backups import restore_member_data
 lazy from minik8s.testing.tools import operator_process
 lazy from minik8s.tools.cluster_copy.starting import copy_settings
@@ -501,8 +500,8 @@ def command(
             startup.update_running_cluster()
             _install_operator(installation, directory, progress)
             return
-        if file and (refusals := preview_change(directory, settings).refusals):
-            raise ClusterError("\n".join(refusals))
+        if force_new_cluster and not is_running(directory):
+            check_change(directory, settings)  # The start would refuse only after the store has been rebuilt.
         rebuilt_store = _rebuild_store(directory, new_address, progress) if force_new_cluster else None
         launcher, supervisor = startup.start_stopped_cluster(start, rebuilt_store)
         _install_operator(installation, directory, progress)

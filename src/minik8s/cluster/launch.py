@@ -36,6 +36,7 @@ from minik8s.cluster.directory.requested_settings import (
     published_port_error,
     resolve_settings,
     restore_settings,
+    wanted_record,
 )
 from minik8s.cluster.plan import network
 from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
@@ -55,7 +56,7 @@ from minik8s.kit.process.advice import advised_command, advised_leave
 from minik8s.kit.time.clock import MachineClock, SystemClock
 lazy from minik8s.cluster.addons.gateway_api import install
 lazy from minik8s.cluster.conversion.own_files import convert_to_own_files, mark_files_of_nodes
-lazy from minik8s.cluster.live_change import finish_node_objects, report_steps
+lazy from minik8s.cluster.live_change import check_change, finish_node_objects, report_steps
 lazy from minik8s.cluster.machines import returning_node
 lazy from minik8s.cluster.quorum import check_quorum
 lazy from minik8s.cluster.replicas import StoreReplicas
@@ -91,6 +92,8 @@ def start_cluster(
         if load_cluster(directory):
             adapt_to_place(directory)  # First, so that a failed start does not bring the old paths back.
         previous = load_cluster(directory)
+        if previous and not _keeps_live_settings(previous, settings):
+            check_change(directory, settings)
         if previous and (converted := file_permissions.with_ignored_permissions(settings, previous, directory)):
             settings = converted
             progress.print_line(file_permissions.NOTICE)
@@ -116,6 +119,10 @@ def start_cluster(
                 with lock_data_directory(directory.parent):
                     deletion.delete_contents(directory)
     raise AssertionError("the last try returns or raises")
+
+
+def _keeps_live_settings(previous: Cluster, settings: RequestedSettings) -> bool:
+    return wanted_record(previous, settings).live_settings == previous.live_settings
 
 
 def _prepare_first_start(

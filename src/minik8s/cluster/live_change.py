@@ -15,6 +15,7 @@ from pathlib import Path
 from minik8s.api.core_v1 import NODES
 from minik8s.client.blocking.rest import RestClient
 from minik8s.cluster.addons.default_objects import ensure_mapped_ports_rbac
+from minik8s.cluster.changes.decision import ClusterChange
 from minik8s.cluster.changes.drain import NodeDrain
 from minik8s.cluster.changes.node_objects import mark_change_finished, update_nodes
 from minik8s.cluster.changes.node_patches import new_node
@@ -41,11 +42,9 @@ def change_running_cluster(
 
     The caller holds the cluster's lock, and afterwards waits until it is ready. Nothing changes if a step is refused.
     """
-    change = preview_change(directory, settings)
+    change = check_change(directory, settings)
     stored = load_cluster(directory)
     assert stored is not None
-    if change.refusals:
-        raise ClusterError("\n".join([*change.refusals, *_interruption_note(stored)]))
     steps = [step for step in change.steps if isinstance(step, PartStep)]
     wanted = wanted_record(stored, settings).live_settings
     if not (steps or stored.unfinished or wanted != stored.live_settings):
@@ -55,6 +54,14 @@ def change_running_cluster(
     report_steps(steps, report)
     with closing(admin_api(stored, directory, keep_alive=True)) as api:
         _LiveChange(directory, api, report, wait_s, settings).run(wanted)
+
+
+def check_change(directory: Path, settings: RequestedSettings) -> ClusterChange:
+    """Return the change of a running or stopped cluster. Raises ClusterError if it is refused, and OSError."""
+    change = preview_change(directory, settings)
+    if change.refusals and (stored := load_cluster(directory)):
+        raise ClusterError("\n".join([*change.refusals, *_interruption_note(stored)]))
+    return change
 
 
 def report_steps(steps: list[PartStep], report: Callable[[str], None]) -> None:

@@ -13,7 +13,7 @@ from minik8s.api.documents import (
     namespace_of,
     node_of,
 )
-from minik8s.api.volumes.host_path_ties import HOST_KEYS, TIED_NODE
+from minik8s.cluster.changes.file_users import MIRROR, is_evicted, nodes_of_volume
 from minik8s.cluster.changes.usage import RunningCluster
 from minik8s.cluster.conversion.used_paths import claim_of, claims_of, path_of_volume
 from minik8s.cluster.directory.cluster import Cluster
@@ -21,14 +21,7 @@ from minik8s.cluster.directory.record import NodeTaint
 from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount, normalized_path, overlap, without_run_link
 from minik8s.kit.process.advice import advised_command
 
-_MIRROR = "kubernetes.io/config.mirror"
 _RELEASE = "First delete the pod, or remove the volume from its workload"
-
-
-def is_evicted(pod: Document) -> bool:
-    """Whether a drain evicts a pod. Static pods and those of DaemonSets end with their node."""
-    owner = controller_of(pod)
-    return _MIRROR not in annotations_of(pod) and not (owner and owner["kind"] == "DaemonSet")
 
 
 def node_refusals(stored: Cluster, wanted: Cluster, directory: Path, running: RunningCluster) -> Iterator[str]:
@@ -43,7 +36,7 @@ def node_refusals(stored: Cluster, wanted: Cluster, directory: Path, running: Ru
 def _reasons_to_stay(node: str, leaving: set[str], directory: Path, running: RunningCluster) -> Iterator[str]:
     keeping = f"or remove the node after {advised_command(directory, 'down')}, which keeps its files for its return"
     for volume in running.volumes:
-        nodes = _nodes_of_volume(volume)
+        nodes = nodes_of_volume(volume)
         if (claim := claim_of(volume)) and node in nodes and nodes <= leaving:
             yield (
                 f"it has the volume {name_of(volume)} of the PVC {claim}. Delete both when you have saved their "
@@ -65,26 +58,13 @@ def _reasons_to_stay(node: str, leaving: set[str], directory: Path, running: Run
             yield f"pod {_key_of(pod)} has no controller that would create it on another node. Delete it first"
 
 
-def _nodes_of_volume(volume: Document) -> set[str]:
-    """Return the names of the nodes to which a PersistentVolume is confined."""
-    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
-    nodes: set[str] = set()
-    for term in required.get("nodeSelectorTerms") or ():
-        for expression in [*(term.get("matchExpressions") or []), *(term.get("matchFields") or [])]:
-            if expression["key"] in HOST_KEYS and expression["operator"] == "In":
-                nodes.update(expression["values"])
-    if not required and (tied := annotations_of(volume).get(TIED_NODE)):
-        nodes.update(tied.split(","))
-    return nodes
-
-
 def mount_refusals(stored: Cluster, wanted: Cluster, running: RunningCluster) -> Iterator[str]:
     """Yield a refusal for each mount that a pod would lose, and for each new one that would cover its files."""
     nodes = dict(zip(stored.registered_names, stored.node_names, strict=True))
     users: dict[NodeMount, set[str]] = {}
     covered: dict[Path, set[str]] = {}
     for pod in running.pods:
-        if has_ended(pod) or _MIRROR in annotations_of(pod) or not (node := nodes.get(node_of(pod))):
+        if has_ended(pod) or MIRROR in annotations_of(pod) or not (node := nodes.get(node_of(pod))):
             continue
         for path in _host_paths(pod, running.volumes):
             for next_node in _next_nodes(pod, node, wanted):

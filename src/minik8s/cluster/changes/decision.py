@@ -10,6 +10,8 @@ import msgspec
 
 from minik8s.api.documents import labels_of, name_of
 from minik8s.cluster.changes import data_refusals
+from minik8s.cluster.changes.file_users import FileUsage
+from minik8s.cluster.changes.lost_files import lost_file_refusals
 from minik8s.cluster.changes.node_patches import taints_of
 from minik8s.cluster.changes.steps import ChangeStep, PartStep, SettingStep, label_part, part_steps, taint_part
 from minik8s.cluster.changes.usage import RunningCluster
@@ -33,10 +35,12 @@ def decide_change(
     *,
     stores: int | None = None,
     is_from_file: bool = False,
+    usage: FileUsage | None = None,
 ) -> ClusterChange:
     """Return the change from one record to another. `running` is None for a stopped cluster.
 
-    `stores` is the wanted number of store members, which the record gets only when they have joined.
+    `stores` is the wanted number of store members, which the record gets only when they have joined. `usage` is
+    None if the change concerns no files.
     """
     parts = part_steps(stored.possible_states, wanted)
     if running:
@@ -45,8 +49,10 @@ def decide_change(
     steps: list[ChangeStep] = [*parts, *restarts]
     if stores not in (None, len(stored.store_names)) and not stored.has_external_store:
         steps.append(SettingStep("--stores", str(len(stored.store_names)), str(stores)))
+    losses = lost_file_refusals(stored, wanted, directory, usage) if usage else []
     if running is None:
-        return ClusterChange(steps, _unchecked_removals(stored, wanted, directory) if is_from_file else [])
+        removals = _undrained_removals(stored, wanted, directory) if is_from_file else []
+        return ClusterChange(steps, removals or losses)
 
     flags = [step.flag for step in restarts]
     refusals = []
@@ -57,6 +63,7 @@ def decide_change(
     else:
         refusals += data_refusals.node_refusals(stored, wanted, directory, running)
         refusals += data_refusals.mount_refusals(stored, wanted, running)
+        refusals = refusals or losses
     if flags:
         refusals.insert(0, restart_error(flags, directory))
     if running.port_error:
@@ -64,12 +71,12 @@ def decide_change(
     return ClusterChange(steps, refusals)
 
 
-def _unchecked_removals(stored: Cluster, wanted: Cluster, directory: Path) -> list[str]:
-    """Refuse what a file takes from a stopped cluster, whose API cannot say what pods use. Flags may do that."""
+def _undrained_removals(stored: Cluster, wanted: Cluster, directory: Path) -> list[str]:
+    """Refuse what a file takes from a stopped cluster, where no pod is drained. Only flags may do that."""
     steps = part_steps([stored.possible_states[-1]], wanted)
     return [
-        f"cluster {stored.name} is stopped, so nothing shows whether a pod needs the {step.part.kind} "
-        f"{step.part.value}, which the file removes: first run {advised_command(directory, 'up')} without the file"
+        f"cluster {stored.name} is stopped, so a file cannot remove the {step.part.kind} "
+        f"{step.part.value}: first run {advised_command(directory, 'up')} without the file"
         for step in steps
         if step.is_removal and step.part.kind in ("node", "mount")
     ]

@@ -7,7 +7,7 @@ from http import HTTPStatus
 from minik8s.api.core_v1 import NODES, PODS
 from minik8s.api.documents import Document, is_terminating, name_of, namespace_of
 from minik8s.client.blocking.rest import RestClient
-from minik8s.cluster.changes.data_refusals import is_evicted
+from minik8s.cluster.changes.file_users import is_evicted
 from minik8s.cluster.changes.node_patches import LEAVING, node_patch
 from minik8s.cluster.changes.usage import list_nodes, list_objects
 from minik8s.cluster.clients.api import false_on_api_failure

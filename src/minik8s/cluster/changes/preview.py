@@ -1,13 +1,23 @@
 """Finds the difference between a cluster and the requested settings, for `up` and its --dry-run. Changes nothing."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import msgspec
 
 from minik8s.cluster.changes.decision import ClusterChange, decide_change
+from minik8s.cluster.changes.file_users import FileUsage
 from minik8s.cluster.changes.steps import CreationStep
-from minik8s.cluster.changes.usage import RunningCluster, can_take_files_away, list_nodes, with_usage
+from minik8s.cluster.changes.usage import (
+    RunningCluster,
+    assume_file_usage,
+    can_part_pods_from_files,
+    can_take_files_away,
+    list_nodes,
+    list_objects,
+    read_file_usage,
+    with_usage,
+)
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.known_members import with_known_members
@@ -20,6 +30,8 @@ from minik8s.cluster.directory.requested_settings import (
 )
 from minik8s.cluster.plan.network import SWITCH
 from minik8s.cluster.processes.supervisor_state import SupervisorState, own_release, read_state
+from minik8s.kit.process.errors import StartError
+lazy from minik8s.cluster.changes.stopped_store import StoppedStore
 
 
 def preview_change(directory: Path, settings: RequestedSettings) -> ClusterChange:
@@ -34,7 +46,27 @@ def preview_change(directory: Path, settings: RequestedSettings) -> ClusterChang
     running = None
     if state and state.supervisor.is_alive():
         running = _observe(stored, wanted, directory, state, reads_nodes=bool(settings.node_settings))
-    return decide_change(stored, wanted, directory, running, stores=settings.stores, is_from_file=settings.is_from_file)
+    usage = None
+    if can_part_pods_from_files(stored, wanted):
+        usage = _usage_of_running(stored, directory) if running else _usage_of_stopped(stored, wanted, directory)
+    return decide_change(
+        stored, wanted, directory, running, stores=settings.stores, is_from_file=settings.is_from_file, usage=usage
+    )
+
+
+def _usage_of_running(stored: Cluster, directory: Path) -> FileUsage:
+    try:
+        with closing(admin_api(stored, directory, keep_alive=True)) as api:
+            return read_file_usage(lambda kind: list_objects(api, kind.path()))
+    except API_FAILURES as error:
+        raise ClusterError(f"cannot read the workloads of cluster {stored.name}: {error}") from error
+
+
+def _usage_of_stopped(stored: Cluster, wanted: Cluster, directory: Path) -> FileUsage:
+    if not stored.has_external_store:
+        with suppress(StartError, OSError, ValueError):  # It is damaged or encrypted, or has never run.
+            return read_file_usage(StoppedStore(stored, directory).list_kind)
+    return assume_file_usage(stored, wanted, directory)
 
 
 def _observe(
@@ -59,7 +91,7 @@ def _observe(
 
 def _new_port_error(stored: Cluster, wanted: Cluster, directory: Path) -> str:
     """Return why a port that the cluster does not hold already cannot be published; "" if all can."""
-    held = {port.port for state in stored.possible_states for port in state.published_ports}
-    held.update(stored.effective_ports.values())
-    added = [port for port in wanted.published_ports if port.port not in held]
+    held = {(port.port, port.protocol) for state in stored.possible_states for port in state.published_ports}
+    held.update((number, "TCP") for number in stored.effective_ports.values())
+    added = [port for port in wanted.published_ports if (port.port, port.protocol) not in held]
     return published_port_error(msgspec.structs.replace(wanted, published_ports=added), directory)

@@ -1,18 +1,26 @@
-"""Reads what the pods and volumes of a running cluster use, as far as a change can take it away."""
+"""Reads what the pods and volumes of a cluster use, as far as a change can take it away."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
+from minik8s.api.apps_v1 import DAEMONSETS, DEPLOYMENTS, STATEFULSETS
+from minik8s.api.batch_v1 import CRONJOBS
 from minik8s.api.core_v1 import NODES, PERSISTENTVOLUMES, PODS
 from minik8s.api.documents import Document, node_of
+from minik8s.api.kind import Kind
 from minik8s.client.blocking.rest import RestClient, list_pages
+from minik8s.cluster.changes.file_users import FileUsage
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import without_run_link
+
+_WORKLOADS = (DEPLOYMENTS, STATEFULSETS, DAEMONSETS, CRONJOBS)  # Old ReplicaSets and Jobs get no further pods.
 
 
 class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,6 +42,36 @@ def can_take_files_away(stored: Cluster, wanted: Cluster) -> bool:
     if wanted.nodes < stored.nodes or stored.machine_paths != wanted.machine_paths:
         return True
     return any(stored.settings_of(node).mounts != wanted.settings_of(node).mounts for node in stored.node_names)
+
+
+def can_part_pods_from_files(stored: Cluster, wanted: Cluster) -> bool:
+    """Whether files can go, or the labels and taints change that lead pods to them."""
+    if stored.engine == "fake" or stored.needs_own_files:
+        return False
+    is_restated = any(stored.settings_of(node) != wanted.settings_of(node) for node in stored.node_names)
+    return is_restated or can_take_files_away(stored, wanted)
+
+
+def read_file_usage(list_kind: Callable[[Kind[Any]], list[Document]]) -> FileUsage:
+    """Return the objects that `list_kind` reads from the API or the store. Raises what it raises."""
+    return FileUsage(
+        find_data=cache(_first_data),
+        nodes=list_kind(NODES),
+        pods=list_kind(PODS),
+        volumes=list_kind(PERSISTENTVOLUMES),
+        workloads=[workload | {"kind": kind.name} for kind in _WORKLOADS for workload in list_kind(kind)],
+    )
+
+
+def assume_file_usage(stored: Cluster, wanted: Cluster, directory: Path) -> FileUsage:
+    """Return the usage of a cluster whose objects cannot be read: pods may need any mount, and what nodes have."""
+    paths = {
+        Path(mount.node_path) for each in (stored, wanted) for node in each.node_names for mount in each.mounts_of(node)
+    }
+    for node in stored.node_names[wanted.nodes :]:
+        root = directory / f"volumes/{HOST_PATHS}{node}"
+        paths.update("/" / file.relative_to(root).parent for file in _files(root))
+    return FileUsage(find_data=cache(_first_data), unknown_paths=sorted({*paths, *map(Path, wanted.own_paths)}))
 
 
 def with_usage(
@@ -91,10 +129,27 @@ def _filled_empty_dirs(pod: Document, kubelet: Path) -> Iterator[tuple[str, str]
 
 
 def _first_file(folder: Path) -> Path | None:
-    """Return a file with data in a tree, or a directory that cannot be read and so may have one."""
+    return next(_files(folder), None)
+
+
+def _first_data(path: Path) -> Path | None:
+    """As `_first_file`, but the path may be a file, and empty files such as .gitkeep do not count."""
+    for file in [path] if os.path.isfile(path) else _files(path):  # noqa: PTH113
+        try:
+            if file.stat().st_size or file.is_dir():
+                return file
+        except PermissionError:
+            return file
+        except OSError:
+            continue  # A pod has deleted it.
+    return None
+
+
+def _files(folder: Path) -> Iterator[Path]:
+    """Yield the files in a tree, and then the directories that cannot be read and so may have some."""
     unreadable: list[OSError] = []
     for parent, _, names in folder.walk(on_error=unreadable.append):
         for name in names:
             if os.path.isfile(parent / name) and not os.path.islink(parent / name):  # noqa: PTH113, PTH114
-                return parent / name
-    return next((Path(error.filename) for error in unreadable if isinstance(error, PermissionError)), None)
+                yield parent / name
+    yield from (Path(error.filename) for error in unreadable if isinstance(error, PermissionError))

@@ -1,0 +1,150 @@
+"""Lists who keeps files on the nodes of a cluster, also while it has no pod, and on which nodes it may run. Pure."""
+
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+import msgspec
+
+from minik8s.api.core_v1 import Node, PodSpec, Taint
+from minik8s.api.documents import (
+    Document,
+    annotations_of,
+    controller_of,
+    is_active,
+    is_terminating,
+    labels_of,
+    name_of,
+    namespace_of,
+    node_of,
+    phase_of,
+)
+from minik8s.api.nodes.node_selectors import pod_matches_node
+from minik8s.api.nodes.taints import tolerates
+from minik8s.api.volumes.host_path_ties import HOST_KEYS, TIED_NODE
+from minik8s.cluster.conversion.used_paths import claim_of, claims_of, pod_spec, used_paths
+from minik8s.cluster.directory.cluster import Cluster
+
+MIRROR = "kubernetes.io/config.mirror"
+_LABELS_OF_MACHINE = ("kubernetes.io/os", "kubernetes.io/arch")
+_PLACEMENT_FIELDS = ("nodeSelector", "affinity", "tolerations")
+
+
+class FileUsage(msgspec.Struct, frozen=True, kw_only=True):
+    """What the decision knows of the files of a running or stopped cluster."""
+
+    find_data: Callable[[Path], Path | None]  # returns a file with data at or below a path of the machine
+    nodes: Sequence[Document] = ()
+    pods: Sequence[Document] = ()
+    volumes: Sequence[Document] = ()
+    workloads: Sequence[Document] = ()  # each with its `kind`
+    unknown_paths: Sequence[Path] = ()  # If the objects cannot be read, any pod may write to these.
+
+
+class FileUser(msgspec.Struct, frozen=True, kw_only=True):
+    """A pod, or what will give files to a later one."""
+
+    name: str
+    paths: Sequence[Path]  # the paths of its node to which it writes
+    volume_nodes: frozenset[str] | None = None  # the Nodes that have all its volumes; None: any
+    node: str = ""  # the Node that it runs on
+    can_move: bool = True  # whether it gets a pod on another node if its own is closed to it
+    placement: PodSpec | None = None  # None: it may run on any node
+
+
+def list_file_users(usage: FileUsage) -> list[FileUser]:
+    """Return the pods with files, and the workloads and volumes whose files no pod has at present."""
+    volumes = {claim_of(volume): volume for volume in usage.volumes if phase_of(volume) == "Bound"}
+    users = [FileUser(name="a pod", paths=usage.unknown_paths)]
+    taken: set[tuple[str, Path | str]] = set()
+    for pod in _pods_first(usage):
+        claims = [claim for claim in claims_of(pod) if claim in volumes]
+        own_volumes = [volumes[claim] for claim in claims]
+        paths = _written_paths(own_volumes, [pod])
+        things: set[tuple[str, Path | str]] = {(namespace_of(pod), path) for path in paths}
+        things.update(("", claim) for claim in claims)
+        if things and (node_of(pod) or not things <= taken):
+            users.append(_user_of(pod, paths, own_volumes))
+        taken |= things
+    for claim, volume in volumes.items():
+        if ("", claim) not in taken:
+            paths = _written_paths([volume], [])
+            users.append(FileUser(name=f"the PVC {claim}", paths=paths, volume_nodes=_volume_nodes([volume])))
+    return [user for user in users if user.paths or user.volume_nodes]
+
+
+def open_nodes(user: FileUser, cluster: Cluster, stored: Cluster, nodes: Sequence[Document]) -> list[str]:
+    """Return the `node_names` of `cluster` on which a new pod may run. `nodes` have the labels of `stored`."""
+    labels = {name_of(node): labels_of(node) for node in nodes}
+    of_machine = {key: value for node in nodes for key, value in labels_of(node).items() if key in _LABELS_OF_MACHINE}
+    names = []
+    for node, name in zip(cluster.node_names, cluster.registered_names, strict=True):
+        stated_before = stored.settings_of(node).labels
+        kept = {key: value for key, value in labels.get(name, of_machine).items() if key not in stated_before}
+        has_volumes = user.volume_nodes is None or name in user.volume_nodes
+        if has_volumes and _may_run(user, cluster, node, kept):
+            names.append(node)
+    return names
+
+
+def is_evicted(pod: Document) -> bool:
+    """Whether a drain evicts a pod. Static pods and those of DaemonSets end with their node."""
+    owner = controller_of(pod)
+    return MIRROR not in annotations_of(pod) and not (owner and owner["kind"] == "DaemonSet")
+
+
+def nodes_of_volume(volume: Document) -> set[str]:
+    """Return the names of the nodes to which a PersistentVolume is confined."""
+    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
+    nodes: set[str] = set()
+    for term in required.get("nodeSelectorTerms") or ():
+        for expression in [*(term.get("matchExpressions") or []), *(term.get("matchFields") or [])]:
+            if expression["key"] in HOST_KEYS and expression["operator"] == "In":
+                nodes.update(expression["values"])
+    if not required and (tied := annotations_of(volume).get(TIED_NODE)):
+        nodes.update(tied.split(","))
+    return nodes
+
+
+def _may_run(user: FileUser, cluster: Cluster, node: str, unstated_labels: dict[str, str]) -> bool:
+    if user.placement is None:
+        return True
+    settings, name = cluster.settings_of(node), cluster.registered_name(node)
+    tolerations = user.placement.tolerations or []
+    for stated in settings.taints:
+        taint = Taint(key=stated.key, value=stated.value, effect=stated.effect)
+        if taint.effect != "PreferNoSchedule" and not any(tolerates(toleration, taint) for toleration in tolerations):
+            return False
+    labels = {"kubernetes.io/hostname": name} | unstated_labels | settings.labels
+    return pod_matches_node(user.placement, msgspec.convert({"metadata": {"name": name, "labels": labels}}, Node))
+
+
+def _pods_first(usage: FileUsage) -> Iterator[Document]:
+    """Yield the pods that have a node, each workload in the form of a pod, and then the other pods."""
+    pods = [pod | {"kind": "pod"} for pod in usage.pods if is_active(pod)]
+    yield from (pod for pod in pods if node_of(pod))
+    for workload in usage.workloads:
+        if not is_terminating(workload):
+            metadata = workload["metadata"] | {"ownerReferences": [{"kind": workload["kind"], "controller": True}]}
+            yield {"kind": workload["kind"], "metadata": metadata, "spec": pod_spec(workload)}
+    yield from (pod for pod in pods if not node_of(pod))
+
+
+def _user_of(pod: Document, paths: list[Path], volumes: Sequence[Document]) -> FileUser:
+    placement = {field: pod["spec"][field] for field in _PLACEMENT_FIELDS if field in pod["spec"]}
+    return FileUser(
+        name=f"{pod['kind']} {namespace_of(pod)}/{name_of(pod)}",
+        paths=paths,
+        volume_nodes=_volume_nodes(volumes),
+        node=node_of(pod),
+        can_move=is_evicted(pod) and controller_of(pod) is not None,
+        placement=msgspec.convert(placement | {"containers": []}, PodSpec),
+    )
+
+
+def _written_paths(volumes: Sequence[Document], pods: Sequence[Document]) -> list[Path]:
+    return [use.path for use in used_paths(volumes, pods) if use.is_written]
+
+
+def _volume_nodes(volumes: Sequence[Document]) -> frozenset[str] | None:
+    confined = [frozenset(nodes) for nodes in map(nodes_of_volume, volumes) if nodes]
+    return frozenset.intersection(*confined) if confined else None
