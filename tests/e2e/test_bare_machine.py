@@ -68,7 +68,6 @@ def test_examples_of_the_readme_print_what_it_shows(machine: BareMachine) -> Non
             if not (missing := tutorials.missing_lines(shown.splitlines(), output)):
                 break
         assert not missing, output
-    (machine.home / "docs").symlink_to(ROOT / "docs")
     client, test = re.findall(r"^```python\n(.*?)^```", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
     (machine.home / "client.py").write_text(client)
     assert "once and in order" in machine.run("\n".join([*readme.commands("Kill a leader"), "python client.py"]))
