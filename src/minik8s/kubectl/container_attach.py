@@ -1,4 +1,4 @@
-"""Attaches to the first process of a container, for `kubectl attach` and `kubectl run -it`."""
+"""Attaches to the first process of a container, for `kubectl attach`, `run -it` and `debug -it`."""
 
 import sys
 
@@ -32,6 +32,23 @@ def attach(kubectl: CommandContext, pod: Document, container: str, flags: FlagVa
     remote_command.exit_code(result)  # It raises CommandError if the attach has failed.
 
 
+def attach_or_print_log(
+    kubectl: CommandContext, item: ResourceArgument, pod: Document, container: str, flags: FlagValues
+) -> None:
+    """Attaches to a container that has just started. If it has ended meanwhile, prints its log."""
+    try:
+        attach(kubectl, pod, container, flags)
+    except CommandError as failure:
+        problem = f"couldn't attach to pod/{item.name}, falling back to streaming logs: {failure}"
+        print(f"warning: {problem}", file=sys.stderr)
+        print_log(kubectl, item, container)
+
+
+def print_log(kubectl: CommandContext, item: ResourceArgument, container: str) -> None:
+    """Prints what a container has written so far. Raises CommandError."""
+    remote_command.write_all(1, kubectl.rest.request_bytes("GET", item.url_path("log"), container=container))
+
+
 def run_attached(kubectl: CommandContext, document: Document, flags: FlagValues) -> int:
     """Creates a pod and attaches to it. With --rm, the pod is deleted at the end.
 
@@ -58,23 +75,14 @@ def run_attached(kubectl: CommandContext, document: Document, flags: FlagValues)
 def _print_pod_output(kubectl: CommandContext, item: ResourceArgument, pod: Document, flags: FlagValues) -> None:
     """Prints the complete output of a pod. Output from before the attach is read from the log."""
     container = pod["spec"]["containers"][0]["name"]
-
-    def show_log() -> None:
-        remote_command.write_all(1, kubectl.rest.request_bytes("GET", item.url_path("log"), container=container))
-
     if pod["status"]["phase"] != "Running":
-        show_log()
+        print_log(kubectl, item, container)
         return
     try:
-        show_log()
+        print_log(kubectl, item, container)
     except CommandError as failure:
         print(f"warning: couldn't fetch pre-attach logs: {failure}", file=sys.stderr)
-    try:
-        attach(kubectl, pod, container, flags)
-    except CommandError as failure:  # The container ended before the attach.
-        problem = f"couldn't attach to pod/{item.name}, falling back to streaming logs: {failure}"
-        print(f"warning: {problem}", file=sys.stderr)
-        show_log()
+    attach_or_print_log(kubectl, item, pod, container, flags)
 
 
 def _create_pod(kubectl: CommandContext, document: Document, flags: FlagValues, *, is_quiet: bool) -> ResourceArgument:

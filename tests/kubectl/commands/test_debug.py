@@ -67,3 +67,15 @@ def test_debug_node_creates_a_pod_with_host_pid_and_the_host_root_mounted(
 def test_incompatible_flags_are_reported(web: Server, capsys: pytest.CaptureFixture[str], line: str, why: str):
     assert run(web, "debug", *line.split()) == 1
     assert capsys.readouterr().err.startswith(f"error: {why}")
+
+
+@pytest.mark.parametrize("state", ["terminated", "running"])
+def test_output_of_a_command_that_ends_before_the_attach_is_read_from_the_log(
+    web: Server, capfd: pytest.CaptureFixture[str], state: str
+):
+    web.objects[f"{PODS}/web"]["status"]["ephemeralContainerStatuses"] = [{"name": "look", "state": {state: {}}}]
+    web.objects[f"{PODS}/web/ephemeralcontainers"] = {"metadata": {"name": ""}}
+    assert run(web, "debug", "web", "--attach", "--image=busybox", "-c", "look", "--", "ps") == 0
+    printed = capfd.readouterr()
+    assert printed.out == '{"said": "hello"}'
+    assert ("couldn't attach to pod/web" in printed.err) == (state == "running")

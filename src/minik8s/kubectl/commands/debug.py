@@ -13,7 +13,7 @@ from minik8s.kubectl.commands.exec import STREAMING
 from minik8s.kubectl.create.generator import parse_key_value_pairs
 from minik8s.kubectl.resource_arguments import ResourceArgument, parse_arguments
 from minik8s.kubectl.wait_for_object import Deadline, watch_object_states
-lazy from minik8s.kubectl.container_attach import attach
+lazy from minik8s.kubectl.container_attach import attach_or_print_log, print_log
 
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"  # as for generateName, so that names contain no words
 _STATUS_FIELDS = ("ephemeralContainerStatuses", "containerStatuses")
@@ -45,7 +45,10 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
         return
 
     pod = _wait_for_container(kubectl, target.pod, target.container_name, flags.pod_running_timeout)
-    attach(kubectl, pod, target.container_name, flags)
+    if "terminated" in _container_state(pod, target.container_name):
+        print_log(kubectl, target.pod, target.container_name)
+    else:
+        attach_or_print_log(kubectl, target.pod, pod, target.container_name, flags)
 
 
 def _check_flags(flags: FlagValues, command: list[str]) -> None:
@@ -158,18 +161,17 @@ def _wait_for_container(kubectl: CommandContext, item: ResourceArgument, name: s
     for pod in watch_object_states(kubectl, item, Deadline(timeout_s)):
         if pod is None:
             raise CommandError(f'pods "{item.name}" not found')
-        if _has_container_started(pod, name):
+        if _container_state(pod, name).keys() & {"running", "terminated"}:
             return pod
     raise AssertionError("states end only by raising")
 
 
-def _has_container_started(pod: Document, name: str) -> bool:
+def _container_state(pod: Document, name: str) -> Document:
     for field in _STATUS_FIELDS:
         for status in pod.get("status", {}).get(field) or []:
-            state = status.get("state") or {}
-            if status["name"] == name and ("running" in state or "terminated" in state):
-                return True
-    return False
+            if status["name"] == name:
+                return status.get("state") or {}
+    return {}
 
 
 COMMAND = CommandSpec(
