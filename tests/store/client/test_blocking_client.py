@@ -187,3 +187,18 @@ async def test_child_of_a_connected_asyncio_client_is_refused_and_its_parent_kee
         command = [sys.executable, "-c", FORKING_ASYNCIO_PROGRAM, server]
         program = await asyncio.to_thread(run_as_users_do, command, capture_output=True, text=True, timeout=60)
     assert (program.returncode, program.stderr.count("StoreError: this process was forked")) == (0, 2), program.stderr
+
+
+@pytest.mark.parametrize("source", ["default", "variable", "argument"])
+def test_client_without_an_endpoint_says_how_to_find_the_store_of_a_cluster(
+    source: str, monkeypatch: pytest.MonkeyPatch
+):
+    closed = f"127.0.0.1:{free_port()}"
+    monkeypatch.setattr("minik8s.store.client.settings.DEFAULT_ENDPOINT", closed)
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", closed if source == "variable" else "")
+    with (
+        StoreClient(closed if source == "argument" else None, timeout_s=0.1) as client,
+        pytest.raises(api.StoreUnavailable) as raised,
+    ):
+        client.get("key")
+    assert ("minik8s env" in str(raised.value)) == (source == "default")

@@ -249,7 +249,10 @@ class FailoverConnection:
         if attempts.sent_s >= attempts.deadline_s:
             reasons = attempts.reasons | self.links.list_failures()
             summary = "; ".join(f"{address}: {reason}" for address, reason in reasons.items())
-            raise StoreUnavailable(f"no member has served the call in time: {summary or 'it was not sent yet'}")
+            message = f"no member has served the call in time: {summary or 'it was not sent yet'}"
+            if self._settings.has_default_endpoint:
+                message += '\nNo endpoint was given. For the store of a cluster, run eval "$(minik8s env)" first.'
+            raise StoreUnavailable(message)
         return attempts.deadline_s - attempts.sent_s
 
     def _time_for_attempt_s(self, attempts: Attempts) -> float:

@@ -27,6 +27,8 @@ class ConnectionSettings:
     tls: TlsFiles | None
     user: str
     password: str = field(repr=False)
+    has_default_endpoint: bool = False
+    """Whether neither an argument nor a variable has named the store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +69,7 @@ def endpoints_from_variable() -> str:
 
 def load_settings(target: StoreTarget) -> ConnectionSettings:
     """Check the arguments of a client, and read its files. Raises ValueError, OSError."""
+    has_default_endpoint = target.endpoints is None and not endpoints_from_variable()
     target = target.with_defaults()
     cacert = target.cacert
     cert = target.cert
@@ -88,7 +91,7 @@ def load_settings(target: StoreTarget) -> ConnectionSettings:
     tls = TlsFiles(_read_pem(cacert), _read_pem(cert), _read_pem(key)) if uses_tls else None
 
     unique_addresses = dict.fromkeys(address for _, address in endpoints)
-    return ConnectionSettings(tuple(unique_addresses), tls, target.user, target.password)
+    return ConnectionSettings(tuple(unique_addresses), tls, target.user, target.password, has_default_endpoint)
 
 
 def _parse_endpoint(endpoint: str) -> tuple[str, str]:
