@@ -106,7 +106,9 @@ async def test_ingress_gets_its_address_and_error_events():
             events = await admin.list(EVENTS, namespace="default")
             reported = {(each.type, each.reason, each.message) for each in events.items}
             error = ("Warning", "Misconfigured", 'service "default/web" does not exist')
-            return {("Normal", "Sync", "Scheduled for sync"), error} <= reported
+            urls = f"http://{config.ip}:{config.http_port} and https://{config.ip}:{config.https_port}"
+            ports = ("Normal", "ServedAtOtherPorts", f"The controller listens at {urls}")
+            return {("Normal", "Sync", "Scheduled for sync"), error, ports} <= reported
 
         await until(is_reported)
         await admin.patch(INGRESSES, "web", {"spec": {"ingressClassName": "other"}}, namespace="default")

@@ -87,6 +87,8 @@ class IngressStatusWriter:
     def _emit_error_events(self, ingress: Ingress, errors: list[str]) -> None:
         involved = _with_kind(ingress)
         self._events.event(involved, NORMAL, "Sync", "Scheduled for sync")
+        if message := _other_ports_message(self._address):
+            self._events.event(involved, NORMAL, "ServedAtOtherPorts", message)
         for error in errors:
             self._events.event(involved, WARNING, "Misconfigured", error)
 
@@ -114,6 +116,15 @@ class IngressStatusWriter:
 def _with_kind(ingress: Ingress) -> Ingress:
     """Objects in a list do not contain their kind."""
     return msgspec.structs.replace(ingress, apiVersion=INGRESSES.api_version, kind=INGRESSES.name)
+
+
+def _other_ports_message(address: IngressLoadBalancerIngress) -> str:
+    """Names the ports, unless they are those that `kubectl get ingress` shows for every Ingress."""
+    match [status.port for status in address.ports or []]:
+        case [http, https] if (http, https) != (80, 443):
+            return f"The controller listens at http://{address.ip}:{http} and https://{address.ip}:{https}"
+        case _:
+            return ""
 
 
 def _proxy_event(choice: ProxyChoice, key: str) -> tuple[str, str, str]:
