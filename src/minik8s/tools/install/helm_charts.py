@@ -251,9 +251,8 @@ def find_helm(path: Path) -> str:
     """Return the helm that is to handle a chart. Raises InstallError."""
     if helm := shutil.which("bin/helm") or shutil.which("helm"):
         return helm
-    raise InstallError(
-        f"{path} is a Helm chart, but helm is not in $PATH: install it, or give the output of `helm template`"
-    )
+    problem = "helm is not in $PATH: install it, or give the output of `helm template`"
+    raise InstallError(f"{path} is a Helm chart, but {problem}" if path.exists() else problem)
 
 
 def run_helm(path: Path, *arguments: str) -> bytes:

@@ -207,3 +207,12 @@ def test_an_old_helm_gets_a_chart_without_its_remote_schemas(tmp_path: Path, mon
     versions = render_versions(shop, HelmRelease(), scratch=tmp_path)
     assert (rendered_data(versions), versions.sources[0][1].skips_schema) == ([{"version": "1.0.0"}], True)
     assert (shop / "values.schema.json").exists()
+
+
+def test_missing_directory_is_not_called_a_chart_if_helm_is_missing_too(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(RehearsalError, match=r"no file or directory charts/web, .* pull it: helm is not in \$PATH"):
+        locate_source("charts/web", "", tmp_path)
