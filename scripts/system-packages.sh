@@ -25,8 +25,6 @@ missing_packages() {
     has curl || echo curl
     has dig || echo bind9-dnsutils
     has newuidmap || echo uidmap
-    has pasta || echo passt
-    has slirp4netns || echo slirp4netns
     has npm || echo npm
     [ "$option" != --no-browser ] || return 0
     has chromium || echo chromium

@@ -8,7 +8,6 @@ from minik8s.cluster import doctor
 from minik8s.cluster.doctor import (
     engine_unavailable_reason,
     find_missing_requirements,
-    find_userspace_network,
 )
 from minik8s.kit.machine.facts import MachineFacts, collect_machine_facts
 from minik8s.kit.machine.namespaces_remedy import namespaces_remedy
@@ -94,15 +93,9 @@ def test_advice_explains_how_to_delegate_cgroups_from_systemd() -> None:
     assert "Delegate=cpu cpuset io memory pids" in cpu.remedy
 
 
-def test_doctor_advises_installing_passt_and_enabling_the_tun_device_if_missing() -> None:
-    (program,) = find_missing_requirements(MachineFacts(user="anna", carriers=()))["oci"]
-    assert program.remedy == "sudo apt-get install passt"
-    closed = MachineFacts(user="anna", may_make_links=False)
-    assert [each.remedy for each in find_missing_requirements(closed)["oci"]] == [
-        "sudo modprobe tun; sudo chmod 666 /dev/net/tun"
-    ]
-    assert find_userspace_network(closed) == ""
-    assert find_userspace_network(MachineFacts(user="anna")) == "pasta"
+def test_doctor_advises_how_to_allow_ping() -> None:
+    (requirement,) = find_missing_requirements(MachineFacts(user="anna", may_ping=False))["oci"]
+    assert requirement.remedy == "sudo sysctl net.ipv4.ping_group_range='0 2147483647'"
 
 
 def test_process_engine_needs_no_runc() -> None:
@@ -115,7 +108,7 @@ def test_real_machine_can_be_inspected() -> None:
 
 @pytest.mark.parametrize("user", ["", "ann"])
 def test_advice_names_the_packages_and_no_absent_package_manager(user: str) -> None:
-    lacks = {"missing": ["runc"], "users": 1, "carriers": (), "has_cgroups": False, "disks_error": "none"}
+    lacks = {"missing": ["runc"], "users": 1, "has_cgroups": False, "disks_error": "none"}
     machine = MachineFacts(user=user, has_apt=False, delegates_cgroups=True, **lacks)
     advice = str(find_missing_requirements(machine))
     assert "runc" in advice
@@ -150,7 +143,10 @@ def test_all_settings_that_forbid_namespaces_are_changed_at_once() -> None:
         ({"missing": ["runc"], "has_sudo": False}, "apt-get update && apt-get install runc"),
         ({"missing": ["runc"], "has_sudo": False, "user": "ann"}, "sudo apt-get update && sudo apt-get install runc"),
         ({"missing": ["runc"], "has_apt": False}, "install the packages that Debian calls runc"),
-        ({"may_make_links": False, "user": "ann"}, "start the container with --device /dev/net/tun"),
+        (
+            {"may_ping": False, "user": "ann"},
+            "start the container with --sysctl net.ipv4.ping_group_range='0 2147483647'",
+        ),
         ({"has_cgroups": False, "user": "ann"}, "run the cluster as root, where root can write to /sys/fs/cgroup"),
         ({"disks_error": "not root", "user": "ann"}, "run the cluster as root, where root has loop devices"),
     ],
@@ -201,7 +197,6 @@ def test_facts_name_the_basic_programs_that_are_on_no_path(tmp_path: Path, monke
 @pytest.mark.parametrize(
     ("facts", "remedy"),
     [
-        ({"user": "anna", "is_container": True, "carriers": []}, "install passt"),
         ({"user": "anna", "is_container": True, "has_cgroups": False, "delegates_cgroups": True}, "enable-linger"),
         ({"is_container": True, "disks_error": "no losetup"}, "install e2fsprogs"),
     ],

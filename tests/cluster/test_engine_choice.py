@@ -6,7 +6,7 @@ from minik8s.cluster.engine_choice import choose_engine
 from minik8s.kit.machine.facts import MachineFacts
 
 
-@pytest.mark.parametrize("machine", [MachineFacts(), MachineFacts(user="anna", users=1, carriers=())])
+@pytest.mark.parametrize("machine", [MachineFacts(), MachineFacts(user="anna", users=1)])
 def test_oci_is_chosen_even_without_optional_packages(machine: MachineFacts) -> None:
     choice = choose_engine(machine)
     assert choice.engine == "oci"

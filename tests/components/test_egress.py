@@ -1,6 +1,5 @@
-"""Which flags of `minik8s egress` fit together."""
+"""The flags of `minik8s egress`."""
 
-import pytest
 from click.testing import CliRunner
 
 from minik8s.components.egress import command
@@ -11,22 +10,5 @@ def run(*args: str):
     return CliRunner().invoke(command, ["--gate", "gate.sock", "--port", "7070", *args], obj=ComponentGroup())
 
 
-@pytest.mark.parametrize(
-    ("args", "message"),
-    [
-        (["--link-cidr", "10.0.2.0/28"], "10.0.2.0/28 has fewer than 128 addresses"),
-        (["--link-cidr", "fd00::/64"], "--link-cidr"),
-        (["--link-cidr", "nonsense"], "--link-cidr"),
-        (["--way", "pasta"], "--way pasta needs --link-cidr"),
-    ],
-)
-def test_invalid_or_too_small_link_cidr_is_a_usage_error(args: list[str], message: str) -> None:
-    refused = run(*args)
-    assert (refused.exit_code, message in refused.output) == (2, True), refused.output
-
-
-@pytest.mark.parametrize(
-    "args", [[], ["--link-cidr", "10.0.2.0/25"], ["--way", "own"], ["--way", "own", "--link-cidr", "10.0.2.0/28"]]
-)
-def test_link_cidr_is_required_only_for_pasta_and_slirp4netns(args: list[str]) -> None:
-    assert run(*args).exit_code == 0
+def test_flags_that_clusters_may_have_recorded_are_accepted() -> None:
+    assert run("--way", "pasta", "--link-cidr", "10.0.2.0/24").exit_code == 0

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from minik8s.cli.options.json_output import output_flag, print_json
 from minik8s.kit.net.proxy_bypass import proxy_warning
 lazy from minik8s.cli.engine_smoke_test import EngineTrial, try_engine
-lazy from minik8s.cluster.doctor import find_missing_requirements, find_userspace_network, has_pod_user
+lazy from minik8s.cluster.doctor import find_missing_requirements, has_pod_user
 lazy from minik8s.cluster.engine_choice import choose_engine
 lazy from minik8s.kit.machine.facts import MachineFacts, collect_machine_facts
 lazy from minik8s.node.disks import loop_devices
@@ -77,10 +77,6 @@ def _examine(engine: str, missing: list[MissingRequirement], machine: MachineFac
     if works and trial.isolation_warning:
         gaps.append(f"its pod's image and volumes could not be tried: {trial.isolation_warning}")
     notes = []
-    if engine == "oci" and works and machine.user:
-        carrier = find_userspace_network(machine)
-        route = f"{carrier} if it starts, or else the built-in relay" if carrier else "the built-in relay"
-        notes.append(f"outgoing connections of pods use {route}")
     if engine == "oci":
         notes.append(choose_engine(machine).notes[0])
     return _EngineReport(engine, works, trial.failure, gaps, notes, missing)

@@ -1,8 +1,7 @@
 """Says which container engines can run on this machine, what is missing, and which command installs it.
 
 The functions are pure, except for `single_user_warning`. kit/machine/facts.py collects the facts that they take. In
-those, `user` is empty for root, `users` counts the IDs that the user's containers can have, and `carriers` are the
-installed programs that can connect a user's pods to other networks.
+those, `user` is empty for root, and `users` counts the IDs that the user's containers can have.
 """
 
 from collections.abc import Sequence
@@ -15,7 +14,6 @@ from minik8s.kit.machine.facts import BASIC_PACKAGES, PACKAGES, MachineFacts, co
 from minik8s.kit.machine.firewall import BLOCKED_BY_FIREWALL
 from minik8s.kit.machine.namespaces_remedy import KERNEL_REMEDY, allow_namespaces_command, namespaces_remedy
 from minik8s.kit.machine.users_remedy import install_command, more_users_command, users_remedy
-from minik8s.kit.rootless import userspace_network
 
 _DELEGATE_CONTROLLERS = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d; printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n' | "
@@ -58,9 +56,9 @@ def _missing_for_oci(machine: MachineFacts) -> list[MissingRequirement]:
     # Pods run without the following ones.
     missing += _missing_users(machine)
     missing += _unenforced_limits(machine)
-    if machine.user and not find_userspace_network(machine):
+    if machine.user and not machine.may_ping:
         effect = "pods cannot ping what is outside of the cluster"
-        missing.append(MissingRequirement(effect, _userspace_network_remedy(machine), is_needed=False))
+        missing.append(MissingRequirement(effect, _ping_remedy(machine), is_needed=False))
     if machine.disks_error:
         effect = f"volumes are directories, without a size limit ({machine.disks_error})"
         missing.append(MissingRequirement(effect, _disks_remedy(machine), is_needed=False))
@@ -88,12 +86,9 @@ def _missing_users(machine: MachineFacts) -> list[MissingRequirement]:
     return []
 
 
-def _userspace_network_remedy(machine: MachineFacts) -> str:
-    if machine.carriers and machine.is_container:
-        return f"start the container with --device {userspace_network.DEVICE}"
-    if machine.carriers:
-        return f"sudo modprobe tun; sudo chmod 666 {userspace_network.DEVICE}"
-    return install_command(machine, "passt")
+def _ping_remedy(machine: MachineFacts) -> str:
+    setting = "net.ipv4.ping_group_range='0 2147483647'"
+    return f"start the container with --sysctl {setting}" if machine.is_container else f"sudo sysctl {setting}"
 
 
 def _disks_remedy(machine: MachineFacts) -> str:
@@ -102,11 +97,6 @@ def _disks_remedy(machine: MachineFacts) -> str:
     if machine.user:
         return "run the cluster as root"
     return f"{install_command(machine, 'e2fsprogs')}, and run it where root has loop devices"
-
-
-def find_userspace_network(machine: MachineFacts) -> str:
-    """Return the program that connects a user's pods to other networks; "" if our own relay does. Pure."""
-    return next(iter(machine.carriers), "") if machine.may_make_links else ""
 
 
 def engine_unavailable_reason(engine: str, machine: MachineFacts) -> str:

@@ -1,7 +1,7 @@
 """`minik8s egress`: forwards outgoing connections of a rootless cluster to the network of this machine."""
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from pathlib import Path
 
 import click
@@ -10,14 +10,10 @@ from minik8s.components.options.component import as_component_command, raise_ope
 from minik8s.components.options.option_types import PORT
 from minik8s.kit.process.live_flags import follow_flags
 from minik8s.kit.process.run import Component
-from minik8s.kit.rootless.userspace_network import CARRIERS
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.kit.rootless.socket_broker import SocketBroker
 lazy from minik8s.node.proxy.egress import EgressRelay
 lazy from minik8s.node.proxy.machine_address import MachineAddress
-lazy from minik8s.node.proxy.userspace_uplink import UserspaceUplink
-
-_ADDRESSES_MIN = 128
 
 
 @click.command(
@@ -39,24 +35,9 @@ Example:
     help="TCP and UDP port at which this process receives outgoing connections and DNS queries. The nftables rules in "
     "the cluster's network, which `minik8s up` creates, must redirect them to this port.",
 )
-@click.option(
-    "--way",
-    type=click.Choice(["auto", *CARRIERS, "own"]),
-    default="auto",
-    show_default=True,
-    help="What carries outgoing UDP and ping. `pasta` and `slirp4netns`: that program, or this process if the "
-    "program does not work; both are refused without --link-cidr. `own`: this process, which cannot carry ping. "
-    "`auto`: with --link-cidr, the first of the two programs that works; otherwise this process. TCP, and queries "
-    "to --nameserver, always use this process.",
-)
-@click.option(
-    "--link-cidr",
-    default="",
-    metavar="CIDR",
-    help="Range of at least 128 IPv4 addresses for the network link to pasta or slirp4netns, such as 10.0.2.0/24. "
-    "Nothing else in the cluster may use it. Required with --way pasta and slirp4netns, and ignored with own.  "
-    "[default: none; --way auto does not use these programs]",
-)
+# These have no effect. The records of clusters may have them as extra configuration.
+@click.option("--way", hidden=True, expose_value=False)
+@click.option("--link-cidr", hidden=True, expose_value=False)
 @click.option(
     "--machine-address",
     type=IPv4Address,
@@ -87,22 +68,13 @@ Example:
 def command(
     gate: Path,
     port: int,
-    way: str,
-    link_cidr: str,
     machine_address: IPv4Address | None,
     open_ports: str,
     nameserver: IPv4Address | None,
     cluster_link: str,
 ) -> Component:
     """Forward outgoing connections and DNS queries of a rootless cluster to this machine's network."""
-    carriers = [carrier for carrier in CARRIERS if way in ("auto", carrier)]
-    if carriers and link_cidr:
-        _check_link_cidr(link_cidr)
-    elif way in CARRIERS:
-        raise click.UsageError(f"--way {way} needs --link-cidr")
     raise_open_files_limit()
-    broker = SocketBroker(gate)
-    uplink = UserspaceUplink(broker, carriers if link_cidr else [], link_cidr)
     ports = _parse_ports(open_ports)
 
     def set_open_ports(flags: Mapping[str, str]) -> None:
@@ -111,18 +83,14 @@ def command(
     follow_flags("egress", set_open_ports)
     machine = MachineAddress(str(machine_address or ""), ports)
     return EgressRelay(
-        port, broker, uplink, clock=SystemClock(), machine=machine, nameserver=str(nameserver or ""), link=cluster_link
+        port,
+        SocketBroker(gate),
+        clock=SystemClock(),
+        machine=machine,
+        nameserver=str(nameserver or ""),
+        link=cluster_link,
     )
 
 
 def _parse_ports(text: str) -> list[int]:
     return [PORT(port) for port in text.split(",") if port]
-
-
-def _check_link_cidr(cidr: str) -> None:
-    """Raises BadParameter if the range has no room for the addresses that pasta and slirp4netns use."""
-    try:
-        if IPv4Network(cidr).num_addresses < _ADDRESSES_MIN:
-            raise ValueError(f"{cidr} has fewer than {_ADDRESSES_MIN} addresses")
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--link-cidr") from error

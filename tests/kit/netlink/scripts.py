@@ -65,13 +65,11 @@ add element ip6 minik8s-pods returning { fd00:4::/64 . fd00:4::2 comment "a/eth0
 
 
 def _namespaces() -> list[str]:
-    scripts = [network.rules for network in plan_network_namespaces(PLANNED) if network.rules]
-    carried = "add element ip minik8s carried { 0.0.0.0-126.255.255.255, 128.0.0.0-255.255.255.255 }\n"
-    return [*scripts, carried, "flush set ip minik8s carried\n"]
+    return [network.rules for network in plan_network_namespaces(PLANNED) if network.rules]
 
 
 def _egress() -> list[str]:
-    rules = udp_catch_all.catching_rules(7, machine_ip="10.5.253.2", nameserver="10.5.253.2")
+    rules = udp_catch_all.catching_rules(7, "10.5.253.2")
     return [_namespaces()[0], rules, holding_rules("host", ("10.5.253.2", 7))]
 
 

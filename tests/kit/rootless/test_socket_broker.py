@@ -1,12 +1,9 @@
 """Sockets of another process's network."""
 
 import contextlib
-import os
-import signal
 import socket
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -14,7 +11,6 @@ import pytest
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.rootless.socket_broker import SocketBroker, open_broker_socket, serve
 from tests.helpers.ports import free_port
-from tests.helpers.waiting import wait_until
 
 
 @pytest.fixture
@@ -59,22 +55,6 @@ def test_request_to_a_closed_broker_raises_connection_refused(tmp_path: Path) ->
     open_broker_socket(tmp_path / "gate").close()
     with pytest.raises(ConnectionRefusedError):
         SocketBroker(tmp_path / "gate").create_socket(socket.SOCK_STREAM)
-
-
-def test_sockets_are_available_while_the_network_helper_hangs(
-    gate: SocketBroker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    started, program = tmp_path / "started", tmp_path / "pasta"
-    program.write_text(f"#!/bin/sh\necho $$ >{started}\nexec sleep 600\n")
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    with ThreadPoolExecutor() as threads:
-        carried = threads.submit(gate.start_userspace_network, "pasta", "10.0.0.0/24")
-        pid = int(wait_until(lambda: started.exists() and started.read_text()))
-        gate.create_socket(socket.SOCK_STREAM).close()
-        assert not carried.done()
-        os.kill(pid, signal.SIGKILL)
-        assert isinstance(carried.exception(), OSError)
 
 
 def test_broker_socket_file_exists_only_when_it_accepts_connections(

@@ -3,7 +3,7 @@
 import asyncio
 import socket
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -17,17 +17,14 @@ from tests.helpers.ports import free_port
 async def test_client_that_was_not_redirected_is_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     # The real forwarder needs root, and would load its rules into the network of this machine.
     monkeypatch.setattr("minik8s.node.proxy.egress.UdpEgressForwarder", Mock())
-    is_running = asyncio.Event()
-
-    async def supervise_program() -> None:
-        is_running.set()
-
+    monkeypatch.setattr("minik8s.node.proxy.egress.PingRelay.run", AsyncMock())
     gate = SimpleNamespace(nameservers=list)
     port = free_port()
-    relay = EgressRelay(port, gate, SimpleNamespace(supervise_program=supervise_program), clock=SystemClock())
+    relay = EgressRelay(port, gate, clock=SystemClock())
     async with asyncio.TaskGroup() as group:
         running = group.create_task(relay.run())
-        await is_running.wait()
+        while relay.checks()["listening"]():
+            await asyncio.sleep(0)
         with socket.create_connection(("127.0.0.1", port)) as client, pytest.raises(ConnectionResetError):
             await asyncio.to_thread(client.recv, 1)
         running.cancel()

@@ -1,6 +1,5 @@
-"""The ways out of a rootless cluster, each with one id and with many, on a network that stands for a machine's."""
+"""The way out of a rootless cluster, with one id and with many, on a network that stands for a machine's."""
 
-import errno
 import functools
 import os
 import shutil
@@ -18,26 +17,23 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.plan.network import egress_link_addresses, egress_link_cidr, plan_network_namespaces
+from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
 from minik8s.cluster.processes.namespaces import HOST, OUTSIDE, call_in_network_namespace
-from minik8s.cluster.processes.process_identity import child_pids, find_process
+from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import (
     SupervisedTask,
     SupervisorPlan,
-    log_path,
     read_state,
-    send_new_plan,
 )
-from minik8s.kit.rootless.userspace_network import CARRIERS
 from tests.e2e.harness import NOBODY, ROOT, granting_ids, interpreter_of_anyone
 from tests.helpers.programs import missing_programs
 from tests.helpers.waiting import wait_until
 
 WORLD = "198.18.0.9"
 MACHINE = "10.5.253.2"  # for the cluster
-SLIRP_NAME_SERVER = "10.5.252.3"
+SILENT = "198.18.0.77"
 _SUPERVISE = "import runpy; runpy.run_module('minik8s.cluster.processes.supervisor', run_name='__main__')"
-# It has a way to the world, and a /dev/net/tun that anybody may open, as udev makes it.
+# It has a way to the world, and anybody may ping.
 _MACHINE = f"""
 ip link set lo up
 ip link add eth0 type veth peer name wire
@@ -47,9 +43,6 @@ ip link set eth0 up
 ip link set wire up
 ip route add default via 198.18.0.1 src {WORLD}
 echo 0 2147483647 >/proc/sys/net/ipv4/ping_group_range
-mount -t tmpfs tmpfs "$0"
-mknod -m 666 "$0/tun" c 10 200
-mount --bind "$0/tun" /dev/net/tun
 echo ready
 exec sleep infinity
 """
@@ -62,10 +55,9 @@ pytestmark = [
 
 
 @pytest.fixture(scope="module")
-def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
+def machine() -> Iterator[int]:
     """The pid of a process on it."""
-    place = str(tmp_path_factory.mktemp("tun"))
-    line = ["unshare", "--net", "--mount", "--propagation", "private", "sh", "-ec", _MACHINE, place]
+    line = ["unshare", "--net", "--mount", "--propagation", "private", "sh", "-ec", _MACHINE]
     with subprocess.Popen(line, stdout=subprocess.PIPE) as process:
         assert process.stdout
         assert process.stdout.readline() == b"ready\n"
@@ -90,7 +82,7 @@ def _world(machine: int) -> Iterator[None]:
 
     def answer_datagrams(datagrams: socket.socket) -> None:
         while True:
-            data, client = datagrams.recvfrom(100)
+            data, client = datagrams.recvfrom(65535)
             if not client:  # It was shut down.
                 return
             datagrams.sendto(b"you said " + data, client)
@@ -107,7 +99,7 @@ def _world(machine: int) -> Iterator[None]:
         listener.close()
 
 
-_OTHERS = ("newuidmap", "newgidmap", *CARRIERS)
+_OTHERS = ("newuidmap", "newgidmap")
 """What users' clusters have help from."""
 
 
@@ -143,29 +135,19 @@ class Networks:
         process = state.tasks[0].process if state else None
         return process.pid if process else 0
 
-    def carriers(self) -> list[int]:
-        """Children of the gate."""
-        return [pid for child in child_pids(self.supervisor) for pid in child_pids(child) if find_process(pid)]
-
-    def go_by(self, way: str) -> None:
-        """`kill -9` is how the last one ends."""
-        send_new_plan(self.directory, plan(self.directory, way))
-        for pid in (self.first(), *self.carriers()):
-            os.kill(pid, signal.SIGKILL)
-
     def ask(
-        self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0, port: int = 7, timeout_s: int = 2
+        self, kind: socket.SocketKind, ip: str = WORLD, *, pid: int = 0, port: int = 7, text: bytes = b"hello"
     ) -> bytes:
         """The world, from the cluster's network or that of one of its processes."""
 
         def exchange() -> bytes:
             with socket.socket(type=kind) as client, suppress(OSError):
-                client.settimeout(timeout_s)
+                client.settimeout(2)
                 client.connect((ip, port))
-                client.sendall(b"hello")
+                client.sendall(text)
                 if kind == socket.SOCK_STREAM:  # The response comes only afterwards.
                     client.shutdown(socket.SHUT_WR)
-                return client.recv(100)
+                return client.recv(65535)
             return b""
 
         return call_in_network_namespace(pid or self.keeper(), exchange)
@@ -175,16 +157,17 @@ class Networks:
         assert state and state.keeper
         return state.keeper.pid
 
-    def may_ping(self, pid: int = 0) -> bool:
-        line = ["nsenter", f"--net=/proc/{pid or self.keeper()}/ns/net", "busybox", "ping", "-c1", "-W1", WORLD]
+    def may_ping(self, ip: str = WORLD, *, pid: int = 0, size: int = 56) -> bool:
+        ping = ["busybox", "ping", "-c1", "-W1", f"-s{size}", ip]
+        line = ["nsenter", f"--net=/proc/{pid or self.keeper()}/ns/net", *ping]
         return subprocess.run(line, capture_output=True, check=False).returncode == 0
 
 
-def plan(directory: Path, way: str) -> SupervisorPlan:
+def plan(directory: Path) -> SupervisorPlan:
     ports = {"egress": 7070, "egress/health": 7071}
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=0, network=4, ports=ports, engine="oci", is_rootless=True)
     gate = directory / "run/gate.sock"
-    flags = {"gate": gate, "port": 7070, "health-port": 7071, "link-cidr": egress_link_cidr(cluster), "way": way}
+    flags = {"gate": gate, "port": 7070, "health-port": 7071}
     flags["machine-address"] = cluster.machine_ip
     flags["cluster-link"] = HOST
     flags["nameserver"] = egress_link_addresses(cluster)[1]
@@ -213,7 +196,7 @@ def networks(machine: int, directory: Path, *, has_ids: bool) -> Iterator[Networ
     ) as supervisor:
         made = Networks(directory, supervisor.pid)
         assert supervisor.stdin
-        supervisor.stdin.write(msgspec.json.encode(plan(directory, "own")))
+        supervisor.stdin.write(msgspec.json.encode(plan(directory)))
         supervisor.stdin.close()
         try:
             wait_until(lambda: supervisor.poll() is not None or made.first(), "the egress")
@@ -223,35 +206,39 @@ def networks(machine: int, directory: Path, *, has_ids: bool) -> Iterator[Networ
 
 
 @pytest.mark.usefixtures("_world")
-@pytest.mark.parametrize(("user", "last"), [("one id", "pasta"), ("many ids", "slirp4netns")])
-def test_egress_works_with_each_helper_and_after_it_is_killed(
-    machine: int, directory: Path, user: str, last: str
-) -> None:
-    ways = sorted(filter(shutil.which, CARRIERS), key=lambda way: way == last)
-    log = log_path(directory, "egress")
-    with networks(machine, directory, has_ids=user == "many ids") as made:
-        wait_until(log.exists, "the egress' log")
-        for way in ("own", *ways[:1], "own", *ways[1:]):
-            before = len(log.read_text())
-            made.go_by(way)
-            said = f"program={way}" if way in CARRIERS else "relaying connections to the outside"
-            wait_until(lambda said=said, before=before: said in log.read_text()[before:], log.read_text)
-            assert len(made.carriers()) == (way in CARRIERS)
-            for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                wait_until(lambda kind=kind: made.ask(kind) == b"you said hello", f"an answer by {way}: {kind}")
-                wait_until(lambda kind=kind: made.ask(kind, MACHINE) == b"you said hello", f"the machine: {way} {kind}")
-            query = functools.partial(made.ask, socket.SOCK_DGRAM, port=53)
-            wait_until(lambda query=query: query() == b"you said hello", f"the name server that was asked, by {way}")
-            # Registries of this machine are asked so.
-            answer = functools.partial(made.ask, socket.SOCK_STREAM, "127.0.0.1", pid=made.first())
-            wait_until(lambda answer=answer: answer() == b"you said hello", "an answer of this machine")
-            wait_until(lambda way=way: made.may_ping() == (way in CARRIERS), f"ping to do as {way} can")
-        carriers = made.carriers()
-        for pid in carriers:  # TCP does not depend on them.
-            os.kill(pid, signal.SIGSTOP)
-        assert made.ask(socket.SOCK_STREAM, timeout_s=30) == b"you said hello"
-        os.kill(made.supervisor, signal.SIGKILL)
-        wait_until(lambda: not any(map(find_process, carriers)), "the last carrier to end with the supervisor")
+@pytest.mark.parametrize("has_ids", [False, True], ids=["one id", "many ids"])
+def test_egress_works_also_after_it_is_killed(machine: int, directory: Path, has_ids: bool) -> None:
+    def wait_for_answer(kind: socket.SocketKind, ip: str, **options: int) -> None:
+        wait_until(lambda: made.ask(kind, ip, **options) == b"you said hello", f"an answer: {kind!r} {ip} {options}")
+
+    def check_all() -> None:
+        for ip in (WORLD, MACHINE):
+            wait_for_answer(socket.SOCK_STREAM, ip)
+            wait_for_answer(socket.SOCK_DGRAM, ip)
+            wait_until(functools.partial(made.may_ping, ip), f"{ip} to answer a ping")
+        wait_for_answer(socket.SOCK_DGRAM, WORLD, port=53)  # from the name server that was asked
+        wait_for_answer(socket.SOCK_STREAM, "127.0.0.1", pid=made.first())  # Registries of this machine are asked so.
+
+    with networks(machine, directory, has_ids=has_ids) as made:
+        check_all()
+        killed = made.first()
+        os.kill(killed, signal.SIGKILL)
+        wait_until(lambda: not find_process(killed) and made.first() not in (0, killed), "another relay")
+        check_all()
+
+
+@pytest.mark.usefixtures("_world")
+def test_packets_may_be_larger_than_a_frame(machine: int, directory: Path) -> None:
+    text = os.urandom(8000)
+    with networks(machine, directory, has_ids=False) as made:
+        assert wait_until(lambda: made.ask(socket.SOCK_DGRAM, text=text), "an answer") == b"you said " + text
+        wait_until(lambda: made.may_ping(size=8001), "ping to be answered")
+
+
+def test_ping_is_not_answered_for_a_silent_address(machine: int, directory: Path) -> None:
+    with networks(machine, directory, has_ids=False) as made:
+        wait_until(made.may_ping, "ping to be answered")
+        assert not made.may_ping(SILENT)
 
 
 @pytest.mark.usefixtures("_world")
@@ -296,29 +283,6 @@ def test_datagrams_for_the_machine_follow_it_to_another_network(machine: int, di
 
 
 @pytest.mark.usefixtures("_world")
-@pytest.mark.skipif(missing_programs("slirp4netns"), reason="needs what scripts/setup installs")
-def test_slirp4netns_1_0_is_used_but_does_not_lead_to_the_machines_name_server(machine: int, directory: Path) -> None:
-    real = shutil.copy(str(shutil.which("slirp4netns")), directory)
-    old_version = directory / "old-version"
-    old_version.write_text(f'#!/bin/sh\ncase "$*" in *--disable-dns*) exit 1;; esac\nexec {real} "$@"\n')
-    old_version.chmod(0o755)
-    log = log_path(directory, "egress")
-    with programs_become(machine, old_version), networks(machine, directory, has_ids=False) as made:
-        wait_until(log.exists, "the egress' log")
-        made.go_by("slirp4netns")
-        wait_until(lambda: "program=slirp4netns" in log.read_text(), log.read_text)
-        assert "cannot use" not in log.read_text()
-        wait_until(made.may_ping, "ping to be answered")
-        # TCP never reaches that program.
-        with call_in_network_namespace(made.keeper(), lambda: socket.socket(type=socket.SOCK_DGRAM)) as client:
-            client.settimeout(30)
-            client.connect((SLIRP_NAME_SERVER, 53))
-            client.send(b"query")
-            with pytest.raises(OSError, match=os.strerror(errno.EHOSTUNREACH)):
-                client.recv(100)
-
-
-@pytest.mark.usefixtures("_world")
 @pytest.mark.parametrize("are_there", [True, False], ids=["all programs there", "none there"])
 def test_root_clusters_need_no_egress_helper(machine: int, directory: Path, are_there: bool) -> None:
     started, stand_in = directory / "started", directory / "program"
@@ -344,7 +308,7 @@ def test_root_clusters_need_no_egress_helper(machine: int, directory: Path, are_
                 wait_until(
                     lambda kind=kind: made.ask(kind, pid=made.first()) == b"you said hello", f"an answer: {kind}"
                 )
-            wait_until(lambda: made.may_ping(made.first()), "ping to be answered")
+            wait_until(lambda: made.may_ping(pid=made.first()), "ping to be answered")
         finally:
             supervisor.send_signal(signal.SIGTERM)
     assert not started.exists()

@@ -20,7 +20,6 @@ from minik8s.cluster.directory.record import INGRESS_LISTENERS
 from minik8s.cluster.processes.namespaces import HOST, OUTSIDE, NetworkNamespace
 from minik8s.kit.machine.routes import LINK_PREFIX
 from minik8s.kit.net.own_address import MACHINE_HOST
-from minik8s.kit.rootless.userspace_network import LINK
 lazy from minik8s.kit.netlink.nft_scripts import base_chain
 
 SWITCH = "switch"
@@ -211,7 +210,7 @@ def _egress_network_namespace(cluster: Cluster) -> NetworkNamespace:
     inside, outside = egress_link_addresses(cluster)
     return NetworkNamespace(
         name=OUTSIDE,
-        settings={"net/ipv4/ip_forward": "1"},
+        settings={"net/ipv4/icmp_echo_ignore_all": "1"},  # Otherwise every address would seem to respond.
         commands=[
             "link set lo up",
             f"link add {HOST} type veth peer name {OUTSIDE} netns {{{HOST}}}",
@@ -237,12 +236,7 @@ def _egress_rules(cluster: Cluster, outside: str) -> str:
     table = "ip minik8s"
     parts = [
         f"add table {table}\n",
-        # The addresses to which pasta or slirp4netns carries UDP; empty until one of them runs.
-        f"add set {table} carried {{ type ipv4_addr; flags interval; }}\n",
         *(base_chain(table, hook, f"nat hook {hook} priority -100", redirects) for hook in _NAT_HOOKS),
-        # Otherwise every address would seem to respond.
-        base_chain(table, "honest", "filter hook input priority 0", ["icmp type echo-request reject"]),
-        base_chain(table, "masked", "nat hook postrouting priority 100", [f'oifname "{LINK}" masquerade']),
     ]
     return "".join(parts)
 
@@ -251,11 +245,6 @@ def egress_link_addresses(cluster: Cluster) -> tuple[str, str]:
     """Return the two ends of the link to the outside: in the cluster's network, and outside."""
     prefix = _edge_prefix(cluster)
     return f"{prefix}.253.1", f"{prefix}.253.2"
-
-
-def egress_link_cidr(cluster: Cluster) -> str:
-    """Return the addresses for the link to a program that forwards outgoing connections."""
-    return f"{_edge_prefix(cluster)}.252.0/24"
 
 
 def _edge_prefix(cluster: Cluster) -> str:

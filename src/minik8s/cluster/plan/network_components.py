@@ -10,7 +10,6 @@ from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
 from minik8s.cluster.plan import nodes
 from minik8s.cluster.plan.network import (
     egress_link_addresses,
-    egress_link_cidr,
     host_interface_name,
     ingress_source_addresses,
 )
@@ -90,7 +89,6 @@ def egress_task(site: SharedFlagBuilder) -> SupervisedTask:
     flags: Flags = {
         "gate": egress_socket_path(site.directory),
         "port": site.listener_port("egress"),
-        "link-cidr": egress_link_cidr(site.cluster),
         "health-port": site.listener_port("egress/health"),
         "machine-address": site.cluster.machine_ip,
         "open-ports": ",".join(map(str, site.cluster.open_ports)),

@@ -7,6 +7,7 @@ finds it.
 
 import os
 import shutil
+import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -21,7 +22,7 @@ from minik8s.kit.machine import firewall
 from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.machine.container_trial import container_error
 from minik8s.kit.machine.network_trial import try_networks
-from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces, userspace_network
+from minik8s.kit.rootless import cgroup_delegation, id_mappings, probe_user_namespaces
 
 PACKAGES = {"runc": "runc"}
 """The programs that nodes of the engine oci need, with their packages on Debian and Ubuntu."""
@@ -55,8 +56,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     delegates_cgroups: bool = False  # systemd delegates cgroups to users on request
     unlimited: Sequence[str] = ()  # resources that this user's cgroups do not limit
     absent_controllers: Sequence[str] = ()  # resources that not even root can limit
-    carriers: Sequence[str] = tuple(userspace_network.CARRIERS)  # installed programs for user-space networks
-    may_make_links: bool = True  # whether this user may create network devices, as carriers do
+    may_ping: bool = True  # whether this user may open sockets for ping, as the egress relay does
     disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
     has_subordinate_ids: bool = False  # /etc/subuid and /etc/subgid have ranges for this user, which uidmap would use
     mapping_error: str = ""  # why the installed uidmap does not give them; "": it does, or it is missing
@@ -85,8 +85,7 @@ def collect_machine_facts(*, tries_container: bool = False) -> MachineFacts:
         unlimited=unlimited or (),
         absent_controllers=absent_controllers,
         delegates_cgroups=cgroup_delegation.can_systemd_delegate(),
-        carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],
-        may_make_links=os.access(userspace_network.DEVICE, os.R_OK | os.W_OK),
+        may_ping=_may_ping(),
     )
 
 
@@ -141,6 +140,14 @@ def _does_proc_hide_processes() -> bool:
         if mount_point == b"/proc" and b"hidepid=" in line:
             return True
     return False
+
+
+def _may_ping() -> bool:
+    try:
+        socket.socket(socket.AF_INET, socket.SOCK_DGRAM, socket.IPPROTO_ICMP).close()
+    except OSError:
+        return False
+    return True
 
 
 def _is_installed(program: str) -> bool:

@@ -52,7 +52,6 @@ _FIELDS = frozendict(
         "tcp dport": _header_field(types.PORT, 2, 2, protocol="tcp"),
         "tcp flags": _header_field(types.TCP_FLAGS, 2, 13, protocol="tcp"),
         "udp dport": _header_field(types.PORT, 2, 2, protocol="udp"),
-        "icmp type": _header_field(types.ICMP_TYPE, 2, 0, family="ip", protocol="icmp"),
         "icmpv6 type": _header_field(types.ICMPV6_TYPE, 2, 0, family="ip6", protocol="icmpv6"),
         "meta mark": _Field(types.MARK, partial(load_meta, key=_META_MARK)),
         "meta l4proto": _Field(types.PROTOCOL, partial(load_meta, key=_META_PROTOCOL)),

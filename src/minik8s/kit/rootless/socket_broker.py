@@ -1,8 +1,7 @@
-"""Opens sockets in the machine's network for a rootless cluster, lists DNS servers, and starts the cluster's uplink.
+"""Opens sockets in the machine's network for a rootless cluster, and lists the machine's DNS servers.
 
 A process outside of the namespace creates the sockets and passes them over a unix socket. Processes inside use them to
-listen and connect like any program of the machine; no data passes through the broker. It also starts pasta or
-slirp4netns (userspace_network.py), where these are installed.
+listen and connect like any program of the machine; no data passes through the broker.
 
 Each connection carries one request in JSON, and one response. A failure is answered with `errno` and `error`.
 
@@ -11,8 +10,6 @@ Each connection carries one request in JSON, and one response. A failure is answ
     {"nameservers": true}                    the machine's DNS servers
     {"owner": ["TCP", 80]}                   the program that has this port at all addresses
     {"process": PID}                         the line of a process in the machine's /proc/PID/stat
-    {"carrier": "pasta", "network": CIDR}    starts that program for the client's network
-    {"is_late": false}                       fails if the program has ended; with true, ends it first
     {"program": {…}}                         runs a program as root; the response is its exit code (root_programs.py)
 """
 
@@ -21,8 +18,6 @@ import json
 import os
 import selectors
 import socket
-import struct
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -33,7 +28,6 @@ from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.rootless import root_programs
 from minik8s.kit.rootless.namespace_sockets import NamespaceSockets
 from minik8s.kit.rootless.port_owners import owner_at_all_addresses
-from minik8s.kit.rootless.userspace_network import UserspaceNetwork, has_uplink
 
 Address = tuple[str, int]
 
@@ -41,12 +35,10 @@ RESOLV_CONF = Path("/etc/resolv.conf")
 _MESSAGE_BYTES_MAX = 4096
 _REQUEST_BYTES_MAX = 1 << 16  # The command of a program may name the directories of all nodes.
 _BACKLOG = 1024
-_UPLINK_TIMEOUT_S = 5.0
-_POLL_INTERVAL_S = 0.005
 
 
 class SocketBroker:
-    """Requests sockets, DNS servers and an uplink of the machine's network for a rootless cluster.
+    """Requests sockets and DNS servers of the machine's network for a rootless cluster.
 
     Each call is a short, blocking request.
     """
@@ -61,9 +53,11 @@ class SocketBroker:
         """
         return self._request_socket({"kind": int(kind), "address": address})
 
-    def create_socket(self, kind: socket.SocketKind, family: socket.AddressFamily = socket.AF_INET) -> socket.socket:
+    def create_socket(
+        self, kind: socket.SocketKind, family: socket.AddressFamily = socket.AF_INET, protocol: int = 0
+    ) -> socket.socket:
         """Returns an unconnected socket that can reach everything that this machine reaches. Raises OSError."""
-        return self._request_socket({"kind": int(kind), "family": int(family)})
+        return self._request_socket({"kind": int(kind), "family": int(family), "protocol": protocol})
 
     def connect_in_network_of(self, pid: int, port: int, timeout_s: float) -> socket.socket:
         """Returns a TCP connection to a port on the loopback of a process of the cluster. Raises OSError."""
@@ -90,21 +84,6 @@ class SocketBroker:
         with self._open_request_channel({"process": pid}) as channel:
             response = _decode_response(channel.recv(_MESSAGE_BYTES_MAX))
         return ProcessStat(response["stat"].encode().split())
-
-    def start_userspace_network(self, name: str, network: str) -> None:
-        """Starts one of CARRIERS for the caller's network, and waits for its link, which has addresses of `network`.
-
-        Raises OSError.
-        """
-        self._send_request({"carrier": name, "network": network})
-        deadline_s = time.monotonic() + _UPLINK_TIMEOUT_S
-        while not has_uplink():
-            self._send_request({"is_late": time.monotonic() > deadline_s})
-            time.sleep(_POLL_INTERVAL_S)
-
-    def _send_request(self, request: dict[str, Any]) -> None:
-        with self._open_request_channel(request) as channel:
-            _decode_response(channel.recv(_MESSAGE_BYTES_MAX))
 
     def _request_socket(self, request: dict[str, Any]) -> socket.socket:
         with self._open_request_channel(request) as channel:
@@ -170,7 +149,6 @@ def start_broker(place: Path, lifeline: int, find_keeper: Callable[[], int]) -> 
 
 def serve(listener: socket.socket, lifeline: int | None = None, find_keeper: Callable[[], int] = os.getpid) -> None:
     """Serves requests until `lifeline` ends. A client that is paused before its request delays no other one."""
-    carrier = UserspaceNetwork()
     selector = selectors.DefaultSelector()
     selector.register(listener, selectors.EVENT_READ)
     if lifeline is not None:
@@ -187,26 +165,24 @@ def serve(listener: socket.socket, lifeline: int | None = None, find_keeper: Cal
                     continue
                 selector.unregister(key.data)
                 with key.data as channel:
-                    _handle_request(channel, carrier, find_keeper)
+                    _handle_request(channel, find_keeper)
 
 
-def _handle_request(channel: socket.socket, carrier: UserspaceNetwork, find_keeper: Callable[[], int]) -> None:
+def _handle_request(channel: socket.socket, find_keeper: Callable[[], int]) -> None:
     message, outputs, _, _ = socket.recv_fds(channel, _REQUEST_BYTES_MAX, 2)
     try:
         request = json.loads(message)
         if "program" in request:
             root_programs.handle_request(channel, request["program"], outputs, find_keeper)
         else:
-            _answer(channel, request, carrier)
+            _answer(channel, request)
     finally:
         for output in outputs:
             os.close(output)
 
 
-def _answer(channel: socket.socket, request: dict[str, Any], carrier: UserspaceNetwork) -> None:
-    if "carrier" in request or "is_late" in request:
-        _handle_uplink_request(channel, request, carrier)
-    elif "owner" in request:
+def _answer(channel: socket.socket, request: dict[str, Any]) -> None:
+    if "owner" in request:
         channel.sendall(json.dumps({"owner": owner_at_all_addresses(*request["owner"])}).encode())
     elif "nameservers" in request:
         text = RESOLV_CONF.read_text(errors="replace") if RESOLV_CONF.exists() else ""
@@ -228,21 +204,6 @@ def _with_numeric_scope(server: str) -> str:
     return server
 
 
-def _handle_uplink_request(channel: socket.socket, request: dict[str, Any], carrier: UserspaceNetwork) -> None:
-    """Starts the program for the client's network, or reports whether it still runs."""
-    credentials = channel.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))  # pid, uid, gid
-    client_pid, _, _ = struct.unpack("3i", credentials)
-    try:
-        if "carrier" in request:
-            carrier.start(request["carrier"], client_pid, request["network"])
-        else:
-            carrier.check_running(is_late=request["is_late"])
-    except OSError as error:
-        channel.sendall(_encode_error(error))
-    else:
-        channel.sendall(b"{}")
-
-
 def _handle_socket_request(channel: socket.socket, request: dict[str, Any]) -> None:
     try:
         if "network_of" in request:
@@ -251,7 +212,8 @@ def _handle_socket_request(channel: socket.socket, request: dict[str, Any]) -> N
         else:
             kind = socket.SocketKind(request["kind"])
             family = socket.AF_INET6 if request.get("family") == socket.AF_INET6 else socket.AF_INET
-            new_socket = _create_socket(family, kind, request.get("address"))
+            protocol = socket.IPPROTO_ICMP if request.get("protocol") == socket.IPPROTO_ICMP else 0
+            new_socket = _create_socket(family, kind, protocol, request.get("address"))
     except OSError as error:
         channel.sendall(_encode_error(error))
         return
@@ -263,8 +225,10 @@ def _encode_error(error: OSError) -> bytes:
     return json.dumps({"errno": error.errno, "error": error.strerror or str(error)}).encode()
 
 
-def _create_socket(family: socket.AddressFamily, kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
-    new_socket = socket.socket(family, kind)
+def _create_socket(
+    family: socket.AddressFamily, kind: socket.SocketKind, protocol: int, address: list[Any] | None
+) -> socket.socket:
+    new_socket = socket.socket(family, kind, protocol)
     try:
         if address:
             if kind == socket.SOCK_STREAM:

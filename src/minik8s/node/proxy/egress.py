@@ -1,7 +1,7 @@
 """Relays connections from a rootless cluster to the outside, in user space.
 
-One address stands for the machine's own name servers (name_servers.py). Where pasta or slirp4netns is installed, it
-carries other UDP and ping (userspace_uplink.py), except to the machine itself (machine_address.py).
+One address stands for the machine's own name servers (name_servers.py), and one for the machine itself
+(machine_address.py). udp_catch_all.py carries other UDP, and pings.py carries ping.
 """
 
 import asyncio
@@ -26,10 +26,10 @@ from minik8s.kit.time.clock import Clock
 from minik8s.node.proxy.held_handshakes import HandshakeHolder
 from minik8s.node.proxy.machine_address import NO_MACHINE_ADDRESS, SPARE_LOOPBACK_IP, MachineAddress
 from minik8s.node.proxy.name_servers import DNS_PORT, NameServerRelay, socket_address
+from minik8s.node.proxy.pings import PingRelay
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address
 from minik8s.node.proxy.udp_catch_all import UdpEgressForwarder
 from minik8s.node.proxy.udp_forwarding import UdpFlows
-from minik8s.node.proxy.userspace_uplink import UserspaceUplink
 
 log = get_logger(__name__)
 
@@ -43,8 +43,8 @@ _SOCKADDR_IN_BYTES = 16
 class EgressRelay:
     """Relays outgoing connections of a rootless cluster, which are redirected to `port`, to their destination.
 
-    The broker `gate` opens sockets outside of the cluster's network namespace. The uplink `way` carries UDP and
-    ping, if its program is installed. The address `nameserver` stands for the machine's name servers.
+    The broker `gate` opens sockets outside of the cluster's network namespace. The address `nameserver` stands for
+    the machine's name servers.
     Clients behind `link`, which has the address of `machine`, get no answer before their destination has given one.
     """
 
@@ -54,7 +54,6 @@ class EgressRelay:
         self,
         port: int,
         gate: SocketBroker,
-        way: UserspaceUplink,
         *,
         clock: Clock,
         machine: MachineAddress = NO_MACHINE_ADDRESS,
@@ -68,7 +67,6 @@ class EgressRelay:
         self.registry = CollectorRegistry()
         self._port = port
         self._broker = gate
-        self._uplink = way
         self._clock = clock
         self._is_listening = False
         self._tasks = ConnectionTasks()
@@ -91,11 +89,11 @@ class EgressRelay:
             async with self._tasks, asyncio.TaskGroup() as group:
                 group.create_task(flows.run())
                 group.create_task(names.serve(OWN_NETWORK.listen(socket.SOCK_DGRAM, address)))
+                group.create_task(PingRelay(self._broker, self._machine).run())
                 listener = OWN_NETWORK.listen(socket.SOCK_STREAM, address)
                 with closing(ConnectionAcceptor(listener, self._relay_client, self._tasks)), self._hold_handshakes():
                     self._is_listening = True
                     log.info("relaying connections to the outside", port=self._port)
-                    group.create_task(self._uplink.supervise_program())
                     await self._follow_machine(names, catch_all)
         finally:
             catch_all.close()

@@ -8,11 +8,12 @@ import asyncio
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Protocol
 
 from minik8s.kit.data.bounded_cache import ExpiringCache
-from minik8s.kit.process.listener import ConnectionTasks
 from minik8s.kit.time.clock import Clock
+from minik8s.node.proxy.datagram_requests import serve_requests
 from minik8s.node.proxy.udp_forwarding import DATAGRAM_BYTES_MAX
 
 DNS_PORT = 53
@@ -21,7 +22,6 @@ _SHORT_PATIENCE_S = 0.4  # for a server that has just been silent
 _LAST_PATIENCE_S = 10.0
 _SILENCE_MEMORY_S = 30.0
 _SERVERS_MAX = 16
-_QUERIES_MAX = 1024  # in progress; further ones are dropped, as in networks
 _FAILURES = (2, 4, 5)  # the response codes SERVFAIL, NOTIMP and REFUSED
 _RESPONSE_CODE = slice(3, 4)  # The low half of this byte.
 
@@ -44,25 +44,7 @@ class NameServerRelay:
 
     async def serve(self, listener: socket.socket) -> None:
         """Serves until cancelled, and then closes `listener`."""
-        loop = asyncio.get_running_loop()
-        queries: set[asyncio.Task[None]] = set()
-
-        def receive() -> None:
-            with suppress(OSError):
-                query, client = listener.recvfrom(DATAGRAM_BYTES_MAX)
-                if len(queries) < _QUERIES_MAX:
-                    task = tasks.create_task(self._answer(listener, query, client))
-                    queries.add(task)
-                    task.add_done_callback(queries.discard)
-
-        with listener:
-            listener.setblocking(False)
-            async with ConnectionTasks() as tasks:
-                loop.add_reader(listener, receive)
-                try:
-                    await asyncio.Event().wait()
-                finally:
-                    loop.remove_reader(listener)
+        await serve_requests(listener, partial(self._answer, listener))
 
     async def _answer(self, listener: socket.socket, query: bytes, client: Any) -> None:
         response = b""

@@ -16,25 +16,23 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import ServiceEndpoint
 from minik8s.node.proxy.balancer import EndpointBalancer
+from minik8s.node.proxy.icmp_messages import refuse
 from minik8s.node.proxy.machine_address import NO_MACHINE_ADDRESS, MachineAddress
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
 from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlows, UdpServiceForwarder
-from minik8s.node.proxy.udp_refusals import refuse
 
 log = get_logger(__name__)
 
-# The rules go into the cluster's own table (cluster/plan/network.py). Its set `carried` has the destinations that an
-# uplink serves, which need no forwarding. A DNS query of this network itself already has the relay's port here.
+# The rules go into the cluster's own table (cluster/plan/network.py). A DNS query of this network itself already has
+# the relay's port here.
 _RULES = """
 add chain ip minik8s datagrams {{ type filter hook prerouting priority mangle; }}
 flush chain ip minik8s datagrams
 {name_server_rule}
-add rule ip minik8s datagrams ip daddr != @carried meta l4proto udp ct status ! dnat tproxy to :{port}
-{machine_rule}
+add rule ip minik8s datagrams meta l4proto udp ct status ! dnat tproxy to :{port}
 """
 _NAME_SERVER_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport 53 accept"
-_MACHINE_RULE = "add rule ip minik8s datagrams ip daddr {ip} meta l4proto udp ct status ! dnat tproxy to :{port}"
 # From <linux/in.h>.
 _IP_TRANSPARENT = 19
 _IP_ORIGDSTADDR = 20  # makes each datagram come with a control message that has its original destination
@@ -66,7 +64,7 @@ class UdpEgressForwarder:
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
         _, port = self._listener.getsockname()
         try:
-            nft_scripts.load(catching_rules(port, machine_ip=machine.ip, nameserver=nameserver))
+            nft_scripts.load(catching_rules(port, nameserver))
         except OSError as error:  # For example a kernel without the module nft_tproxy.
             log.warning("outgoing UDP is limited to queries to the machine's name servers", why=str(error))
 
@@ -111,13 +109,9 @@ class UdpEgressForwarder:
         return FrontendRule("anywhere", (endpoint,))
 
 
-def catching_rules(port: int, *, machine_ip: str, nameserver: str) -> str:
-    """Returns the script that leads datagrams to the socket at `port`. Either address may be ""."""
-    return _RULES.format(
-        port=port,
-        name_server_rule=_NAME_SERVER_RULE.format(ip=nameserver) if nameserver else "",
-        machine_rule=_MACHINE_RULE.format(ip=machine_ip, port=port) if machine_ip else "",
-    )
+def catching_rules(port: int, nameserver: str) -> str:
+    """Returns the script that leads datagrams to the socket at `port`. `nameserver` may be ""."""
+    return _RULES.format(port=port, name_server_rule=_NAME_SERVER_RULE.format(ip=nameserver) if nameserver else "")
 
 
 def _open_listener() -> socket.socket:
