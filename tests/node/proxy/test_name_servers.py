@@ -70,6 +70,7 @@ async def relay_to(codes: dict[str, str]) -> AsyncIterator[Callable[[], Awaitabl
         ("REFUSED", "NXDOMAIN", "NXDOMAIN"),
         ("SERVFAIL", CLOSED, "SERVFAIL"),
         (CLOSED, "NOERROR", "NOERROR"),
+        (CLOSED, CLOSED, "SERVFAIL"),
         (SILENT, "NOERROR", "NOERROR"),
     ],
 )
@@ -80,6 +81,12 @@ async def test_second_server_is_asked_only_if_the_first_fails(
     monkeypatch.setattr(name_servers, "_PATIENCE_S", 0.01 if first == SILENT else 60)
     async with relay_to({"127.0.0.2": first, "127.0.0.3": second}) as ask:
         assert [await ask() for _ in range(3)] == [expected] * 3
+
+
+@scenario
+async def test_machine_without_name_servers_fails_lookups() -> None:
+    async with relay_to({}) as ask:
+        assert await ask() == "SERVFAIL"
 
 
 @scenario

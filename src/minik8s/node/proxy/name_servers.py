@@ -23,6 +23,9 @@ _LAST_PATIENCE_S = 10.0
 _SILENCE_MEMORY_S = 30.0
 _SERVERS_MAX = 16
 _FAILURES = (2, 4, 5)  # the response codes SERVFAIL, NOTIMP and REFUSED
+_FLAGS = slice(2, 4)
+_OPCODE_AND_RECURSION_DESIRED = 0x7900
+_FAILED_RESPONSE = 0x8082  # a response, of a server with recursion, with the code SERVFAIL
 _RESPONSE_CODE = slice(3, 4)  # The low half of this byte.
 
 
@@ -55,8 +58,7 @@ class NameServerRelay:
                 response = await self._ask(server, query, is_last=is_last)
                 if int.from_bytes(response[_RESPONSE_CODE]) & 0xF not in _FAILURES:
                     break
-        if response:
-            listener.sendto(response, client)
+        listener.sendto(response or _server_failure(query), client)
 
     async def _ask(self, server: str, query: bytes, *, is_last: bool) -> bytes:
         """Returns a server's response. Raises OSError."""
@@ -76,6 +78,12 @@ class NameServerRelay:
                 raise
         self._silent.put(server, False, _SILENCE_MEMORY_S)
         return response
+
+
+def _server_failure(query: bytes) -> bytes:
+    """Returns the response SERVFAIL. Without it, each lookup on a machine that is offline would wait for seconds."""
+    flags = int.from_bytes(query[_FLAGS]) & _OPCODE_AND_RECURSION_DESIRED | _FAILED_RESPONSE
+    return query[: _FLAGS.start] + flags.to_bytes(2) + query[_FLAGS.stop :]
 
 
 def socket_address(server: str, port: int = DNS_PORT) -> tuple[socket.AddressFamily, Any]:
