@@ -235,6 +235,21 @@ def test_packets_may_be_larger_than_a_frame(machine: int, directory: Path) -> No
         wait_until(lambda: made.may_ping(size=8001), "ping to be answered")
 
 
+def test_relay_probes_an_idle_destination(machine: int, directory: Path) -> None:
+    def connect() -> socket.socket | None:
+        with suppress(OSError):
+            return socket.create_connection((WORLD, 5432), timeout=2)
+        return None
+
+    line = ["nsenter", f"--target={machine}", "--net", "ss", "--tcp", "--options", "dport = 5432"]
+    with (
+        call_in_network_namespace(machine, lambda: socket.create_server((WORLD, 5432))),
+        networks(machine, directory, has_ids=False) as made,
+        wait_until(lambda: call_in_network_namespace(made.keeper(), connect), "a connection"),
+    ):
+        wait_until(lambda: "keepalive" in subprocess.check_output(line, text=True), "the timer of the probes")
+
+
 def test_ping_is_not_answered_for_a_silent_address(machine: int, directory: Path) -> None:
     with networks(machine, directory, has_ids=False) as made:
         wait_until(made.may_ping, "ping to be answered")

@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing, suppress
 
 from prometheus_client import CollectorRegistry, Counter
 
+from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.kit.net.relay import (
     RelayConnection,
     connect_socket,
@@ -158,4 +159,8 @@ class EgressRelay:
     async def _connect(self, target: Address) -> RelayConnection:
         source_ip = SPARE_LOOPBACK_IP if target[0] == SPARE_LOOPBACK_IP else ""  # The kernel would take 127.0.0.1.
         connection = self._broker.create_socket(socket.SOCK_STREAM)
-        return await connect_socket(connection, target, CONNECT_TIMEOUT_S, source_ip=source_ip)
+        server = await connect_socket(connection, target, CONNECT_TIMEOUT_S, source_ip=source_ip)
+        if server.transport and not server.transport.is_closing():
+            # The probes of a client end at this relay. They would never find that the destination is gone.
+            enable_tcp_keepalive(server.transport)
+        return server
