@@ -41,8 +41,13 @@ def test_broker_passes_address_already_in_use_on_to_the_client(gate: SocketBroke
         gate.listen(socket.SOCK_DGRAM, address)
 
 
-def test_broker_returns_the_host_nameservers(gate: SocketBroker) -> None:
-    assert all(isinstance(server, str) for server in gate.nameservers())
+def test_name_servers_have_the_number_of_their_link(
+    gate: SocketBroker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings = tmp_path / "resolv.conf"
+    settings.write_text("nameserver 192.0.2.53\nnameserver fe80::1%lo\n")
+    monkeypatch.setattr("minik8s.kit.rootless.socket_broker.RESOLV_CONF", settings)
+    assert gate.nameservers() == ["192.0.2.53", "fe80::1%1"]
 
 
 def test_client_killed_before_its_request_leaves_the_broker_running(gate: SocketBroker, tmp_path: Path) -> None:

@@ -273,6 +273,18 @@ def test_closed_port_refuses_datagrams(machine: int, directory: Path) -> None:
         wait_until(lambda: call_in_network_namespace(made.keeper(), lambda: is_refused(MACHINE)), "the machine's")
 
 
+@pytest.mark.usefixtures("_world")
+def test_closed_port_refuses_more_connections_than_are_held_at_once(machine: int, directory: Path) -> None:
+    def connect_often() -> None:
+        for _ in range(1100):
+            with pytest.raises(ConnectionRefusedError):
+                socket.create_connection((WORLD, 9), timeout=30)
+
+    with networks(machine, directory, has_ids=False) as made:
+        wait_until(lambda: made.ask(socket.SOCK_STREAM) == b"you said hello", "the relay")
+        call_in_network_namespace(made.keeper(), connect_often)
+
+
 def test_datagrams_for_the_machine_follow_it_to_another_network(machine: int, directory: Path) -> None:
     def move_to(ip: str) -> None:
         line = ["nsenter", f"--target={machine}", "--net", "ip", "route", "replace", "default", "via", "198.18.0.1"]

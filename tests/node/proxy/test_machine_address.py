@@ -15,3 +15,4 @@ def test_loopback_stays_closed_on_a_machine_without_an_outward_address(monkeypat
     machine = MachineAddress("10.1.253.2", frozenset({6379}))
     assert machine.translate((machine.ip, 5432), socket.SOCK_STREAM, OWN_NETWORK) == (SPARE_LOOPBACK_IP, 5432)
     assert machine.translate((machine.ip, 6379), socket.SOCK_STREAM, OWN_NETWORK) == ("127.0.0.1", 6379)
+    assert machine.translate((machine.ip, 6379), socket.SOCK_DGRAM, OWN_NETWORK) == (SPARE_LOOPBACK_IP, 6379)

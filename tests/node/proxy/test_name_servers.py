@@ -90,6 +90,24 @@ async def test_machine_without_name_servers_fails_lookups() -> None:
 
 
 @scenario
+async def test_last_server_has_more_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(name_servers, "_PATIENCE_S", 0)
+    async with relay_to({"127.0.0.2": "NOERROR"}) as ask:
+        assert await ask() == "NOERROR"
+
+
+@scenario
+async def test_silent_server_delays_only_one_query(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(name_servers, "_PATIENCE_S", 0)
+    monkeypatch.setattr(name_servers, "_SILENCE_MEMORY_S", 3600)
+    async with relay_to({"127.0.0.2": SILENT, "127.0.0.3": "NOERROR"}) as ask:
+        assert await ask() == "NOERROR"
+        monkeypatch.setattr(name_servers, "_PATIENCE_S", 3600)
+        monkeypatch.setattr(name_servers, "_SHORT_PATIENCE_S", 0)
+        assert await ask() == "NOERROR"
+
+
+@scenario
 async def test_server_may_have_an_ipv6_address() -> None:
     async with relay_to({"::1": "NOERROR"}) as ask:
         assert await ask() == "NOERROR"
