@@ -84,6 +84,19 @@ def test_program_does_not_ask_the_users_proxy_for_services(cluster: Rootless) ->
     assert subprocess.run(line, env=environment, capture_output=True, text=True).stderr.split() == ["200"] * 3
 
 
+def test_program_reaches_an_external_ip_while_a_service_has_it(cluster: Rootless) -> None:
+    def fetch() -> str:
+        return run(cluster, "curl", "-s", "-m2", f"{ip}:{port}/hosts").stdout
+
+    ip = cluster.get("service", "web", "-n=shop")["spec"]["clusterIP"].rsplit(".", 2)[0] + ".253.2"  # the machine's
+    port = free_port()
+    flags = ("--name=outer", f"--port={port}", "--target-port=80", f"--external-ip={ip}")
+    cluster.kubectl("expose", "deployment/web", "-n=shop", *flags)
+    wait_until(lambda: "localhost" in fetch(), "the Service")
+    cluster.kubectl("delete", "service", "outer", "-n=shop")
+    wait_until(lambda: not fetch(), "the address to lead to the machine again")
+
+
 def test_program_keeps_its_user_and_files_and_gains_no_privileges(cluster: Rootless) -> None:
     file = cluster.data_directory / "written"
     output = run(cluster, "sh", "-c", f"id -u; id -g; grep CapEff /proc/self/status; echo hello >{file}").stdout

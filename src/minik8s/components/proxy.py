@@ -72,8 +72,8 @@ Example:
     metavar="CIDR[,CIDR]",
     help="Range of all pod addresses, IPv4, such as 10.244.0.0/16. With --proxy-mode nftables, an IPv6 range may "
     "follow after a comma; without it, Services are not served at IPv6 addresses. Connections to cluster IPs from "
-    "other addresses get the node's address as source. Required with --proxy-mode nftables or iptables. Ignored "
-    "with userspace, the default.",
+    "other addresses get the node's address as source. Required with --proxy-mode nftables or iptables. With "
+    "--gate, it lets the proxy's own network reach external IPs. Otherwise ignored.",
 )
 @click.option(
     "--skip-silent-nodes",
@@ -163,7 +163,7 @@ def command(
     if nodeports_for:
         proxy_mode = "userspace"
     uses_kernel_rules = proxy_mode != "userspace"
-    if uses_kernel_rules:
+    if uses_kernel_rules or (gate and cluster_cidr):
         _check_cluster_cidr(cluster_cidr, proxy_mode)
     raise_open_files_limit()
     client = Client(build_grpc_transport(**server), field_manager="kube-proxy", component="proxy")

@@ -49,6 +49,7 @@ def host_proxy_task(site: SharedFlagBuilder) -> SupervisedTask:
 
     if cluster.is_rootless:
         flags["gate"] = egress_socket_path(site.directory)
+        flags["cluster-cidr"] = cluster.pod_cidr
         flags["forward"] = join_pairs(cluster.forwards())
         if cluster.store:
             flags["machine-servers"] = ",".join(urlsplit(url).netloc for url in cluster.store.endpoints)

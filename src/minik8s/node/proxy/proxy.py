@@ -27,6 +27,7 @@ from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
 from minik8s.node.endpoints.slices import SERVICE_NAME
 from minik8s.node.nftables.sync_state import LATE_S
+from minik8s.node.proxy.external_addresses import ExternalAddressProxy
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.machine_servers import MachineServerRelay
@@ -74,12 +75,12 @@ class Config(msgspec.Struct, frozen=True):
     node_ports_ip: str = "127.0.0.1"
     """In user space: the address of node ports, beside the nodes' own addresses; "": no node ports."""
     node: str = ""  # in the kernel: the node in whose network the proxy runs
-    cluster_cidr: str = ""  # in the kernel: the addresses of all pods
+    cluster_cidr: str = ""  # in the kernel, and with `gate`: the addresses of all pods
     skips_silent: bool = False  # in the kernel: use no endpoints on nodes that do not respond, whatever the API reports
     gate: Path | None = None
     """In user space: the socket that gives access to the machine's network, if the proxy runs in another one.
 
-    Only loopback addresses are served then, in both networks.
+    Loopback addresses are then served in both networks. With `cluster_cidr`, its own also gets other external IPs.
     """
     forwards: Rules = msgspec.field(default_factory=dict)  # served beside the Services, and before they are listed
     machine_servers: tuple[tuple[str, int], ...] = ()  # with `gate`: as for `MachineServerRelay`
@@ -129,12 +130,13 @@ class ServiceProxy:
         )
         self._inner_proxy = None
         self._machine_servers = None
+        self._external_addresses = None
         if config.gate:
             # Programs in the cluster's network find the same on their loopback as those of the machine.
-            self._inner_proxy = UserspaceProxy(
-                clock=clock, rng=rng, registry=CollectorRegistry(), on_trouble=lambda *_: None
-            )
+            self._inner_proxy = _silent_proxy(clock, rng)
             self._machine_servers = MachineServerRelay(config.machine_servers, SocketBroker(config.gate))
+        if config.gate and config.cluster_cidr:
+            self._external_addresses = ExternalAddressProxy(KernelProxy(config.cluster_cidr, _silent_proxy(clock, rng)))
         uses_kernel = config.mode != "userspace"
         self._kernel = KernelProxy(config.cluster_cidr, userspace, mode=config.mode) if uses_kernel else None
         self._backend = self._kernel or userspace
@@ -197,7 +199,7 @@ class ServiceProxy:
             self._backend.apply(self._config.forwards)
         async with asyncio.TaskGroup() as group:
             parts = (self._events, self._backend, self._node_liveness, self._http_server)
-            for part in (*self._informers, *parts, self._inner_proxy, self._machine_servers):
+            for part in (*self._informers, *parts, self._inner_proxy, self._machine_servers, self._external_addresses):
                 if part:
                     group.create_task(part.run())
             if self._pods not in self._informers:
@@ -331,6 +333,8 @@ class ServiceProxy:
         else:
             changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
             changes = self._renderer.render_changes(changed, self._host)
+        if self._external_addresses:
+            self._external_addresses.change(changes)
         if self._config.gate:
             self._report_external_ipv6_addresses(changes)
         return {frontend: rule for frontend, rule in changes.items() if self._can_serve(frontend)}
@@ -358,6 +362,11 @@ class ServiceProxy:
             subject = PartialObject(apiVersion="v1", kind="Service", metadata=service.metadata)
             is_expected = why.startswith(PRIVILEGED) and key_of(service) in _BUILT_IN_SERVICES
             self._events.event(subject, NORMAL if is_expected else WARNING, reason, f"{frontend}: {why}")
+
+
+def _silent_proxy(clock: Clock, rng: random.Random) -> UserspaceProxy:
+    """Returns a proxy in user space that has no metrics and records no events."""
+    return UserspaceProxy(clock=clock, rng=rng, registry=CollectorRegistry(), on_trouble=lambda *_: None)
 
 
 def _forwards_from_loopback(forwards: Rules) -> Rules:
