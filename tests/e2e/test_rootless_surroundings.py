@@ -84,6 +84,18 @@ def test_program_does_not_ask_the_users_proxy_for_services(cluster: Rootless) ->
     assert subprocess.run(line, env=environment, capture_output=True, text=True).stderr.split() == ["200"] * 3
 
 
+def test_program_reaches_the_users_proxy_on_the_machines_loopback(cluster: Rootless) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(60)
+        environment = cluster.environment | {"http_proxy": f"http://ann:secret@localhost:{proxy.getsockname()[1]}/"}
+        with subprocess.Popen(cluster.line("run", "--", "curl", "-s", "shop.example"), env=environment):
+            connection, _ = proxy.accept()
+            with connection:
+                request = connection.recv(1000)
+    assert request.startswith(b"GET http://shop.example/")
+    assert b"Proxy-Authorization: Basic" in request
+
+
 def test_program_reaches_an_external_ip_while_a_service_has_it(cluster: Rootless) -> None:
     def fetch() -> str:
         return run(cluster, "curl", "-s", "-m2", f"{ip}:{port}/hosts").stdout
@@ -95,6 +107,18 @@ def test_program_reaches_an_external_ip_while_a_service_has_it(cluster: Rootless
     wait_until(lambda: "localhost" in fetch(), "the Service")
     cluster.kubectl("delete", "service", "outer", "-n=shop")
     wait_until(lambda: not fetch(), "the address to lead to the machine again")
+
+
+@pytest.mark.skipif(not Path("/etc/ssh").is_dir(), reason="needs ssh")
+def test_program_owns_the_files_that_the_settings_of_ssh_include(cluster: Rootless) -> None:
+    settings = cluster.data_directory.parent / "ssh"
+    settings.mkdir()
+    (settings / "ssh_config").write_text("Include policy.conf\n")
+    (settings / "policy.conf").write_text("SendEnv LANG\n")
+    # Root's files seem to belong to nobody, too, but only the true owner may write.
+    line = cluster.line("run", "--", "sh", "-c", "test -w /etc/ssh/policy.conf && cat /etc/ssh/policy.conf")
+    with_settings = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/ssh && exec "$@"', settings]
+    assert subprocess.check_output([*with_settings, *line], env=cluster.environment, text=True) == "SendEnv LANG\n"
 
 
 def test_program_keeps_its_user_and_files_and_gains_no_privileges(cluster: Rootless) -> None:

@@ -83,9 +83,10 @@ def command(
             raise ClusterError(not_running_error(cluster.name, directory))
         kubeconfig = selecting_kubeconfig(cluster, directory, ClusterCertificates(cluster, directory / "pki"))
         exceptions = program_setup.proxy_exceptions(cluster, directory, namespace, os.environ)
-        if not program_setup.enter_cluster(cluster, directory, namespace, ports):
+        proxies = program_setup.enter_cluster(cluster, directory, namespace, ports, os.environ)
+        if not cluster.has_networks:
             click.echo("note: the cluster has no network of its own, so use addresses in place of names", err=True)
-    environment = os.environ | exceptions | {"KUBECONFIG": kubeconfig}
+    environment = os.environ | exceptions | proxies | {"KUBECONFIG": kubeconfig}
     if cluster.is_rootless:
         environment[enclosing_cluster.VARIABLE] = enclosing_cluster.variable_value(directory)
     try:

@@ -2,12 +2,11 @@
 
 import os
 import re
-import tempfile
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.net import resolv
-from minik8s.kit.rootless.shadowed_files import shadow_file
+from minik8s.kit.rootless.shadowed_files import cover_file, shadow_file
 from minik8s.kit.rootless.socket_broker import RESOLV_CONF
 
 _NSSWITCH_CONF = Path("/etc/nsswitch.conf")
@@ -22,10 +21,7 @@ def use_cluster_names(nameserver: str, domain: str, namespace: str) -> None:
         kernel.mount(os.devnull, _NAME_CACHE, flags=kernel.MS_BIND)
     sources = _read(_NSSWITCH_CONF)
     if (changed := with_name_server_as_source(sources)) != sources:
-        with tempfile.NamedTemporaryFile("w", prefix="minik8s-") as file:
-            print(changed, end="", file=file, flush=True)
-            os.fchmod(file.fileno(), 0o644)
-            kernel.mount(file.name, _NSSWITCH_CONF, flags=kernel.MS_BIND)
+        cover_file(_NSSWITCH_CONF, changed.encode())
     shadow_file(RESOLV_CONF, pod_resolv_conf(_read(RESOLV_CONF), nameserver, domain, namespace))
 
 

@@ -4,15 +4,19 @@ import os
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.clients.cluster_network import network_holder
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.cluster.inside import name_service, program_start, published_ports
-from minik8s.cluster.inside.published_ports import ProgramPort
+from minik8s.cluster.inside import name_service, program_start, published_ports, ssh_settings
+from minik8s.cluster.inside.loopback_proxies import listen_for_proxies
+from minik8s.cluster.inside.published_ports import ProgramPort, RelayTarget
+from minik8s.cluster.processes.supervisor_state import BROKER_SOCKET
 from minik8s.kit.net.proxy_bypass import bypass_proxy
+from minik8s.kit.rootless.socket_broker import SocketBroker
 lazy from minik8s.api.core_v1 import SERVICES
 lazy from minik8s.api.documents import name_of, namespace_of
 lazy from minik8s.client.blocking.rest import list_pages
@@ -21,11 +25,13 @@ lazy from minik8s.cluster.clients import api
 _DEFAULT_DOMAIN = "cluster.local"
 
 
-def enter_cluster(cluster: Cluster, directory: Path, namespace: str, ports: Sequence[ProgramPort]) -> bool:
+def enter_cluster(
+    cluster: Cluster, directory: Path, namespace: str, ports: Sequence[ProgramPort], environment: Mapping[str, str]
+) -> dict[str, str]:
     """Give this process, which must have one thread, the network and the names that a pod in `namespace` has.
 
-    Returns whether it has the names. A cluster without namespaces has its addresses on the machine, but no more.
-    Raises ClusterError, OSError.
+    Returns the variables that must change there. A cluster without namespaces has its addresses on the machine, but no
+    names. Raises ClusterError, OSError.
     """
     holder = network_holder(directory)
     if cluster.engine == "fake":
@@ -34,18 +40,23 @@ def enter_cluster(cluster: Cluster, directory: Path, namespace: str, ports: Sequ
         )
 
     # In the machine's network, the program's own port is already one of the machine.
-    targets = {_listen(port): port.target for port in ports if holder or not port.is_unchanged}
+    targets = {_listen(port): port.relay_target for port in ports if holder or not port.is_unchanged}
     user = program_start.UserIdentity()
     if holder:
         program_start.enter_network(holder)
+        if not user.is_root:
+            ssh_settings.adopt_included_files()
     elif cluster.has_networks:
         program_start.separate_mounts()
     if cluster.has_networks:
         name_service.use_cluster_names(cluster.dns_ip, _domain_of(cluster), namespace)
         user.restore()
+    proxies = listen_for_proxies(environment) if holder else []
+    on_machine = partial(SocketBroker(directory / BROKER_SOCKET).create_socket, socket.SOCK_STREAM)
+    targets |= {proxy.listener: RelayTarget(proxy.address, on_machine) for proxy in proxies}
     if targets:
         published_ports.start_relay(targets)
-    return cluster.has_networks
+    return {proxy.variable: proxy.url for proxy in proxies}
 
 
 def proxy_exceptions(

@@ -21,9 +21,13 @@ class UserIdentity:
         self._uid = os.geteuid()
         self._gid = os.getegid()
 
+    @property
+    def is_root(self) -> bool:
+        return self._uid == 0
+
     def restore(self) -> None:
         """Give up the privileges of the namespace, so that the program cannot change the cluster. Raises OSError."""
-        if self._uid == 0:  # Root has entered no user namespace.
+        if self.is_root:  # Root has entered no user namespace.
             return
         inner_uid, inner_gid = os.geteuid(), os.getegid()
         os.unshare(os.CLONE_NEWUSER)

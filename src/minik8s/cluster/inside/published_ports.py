@@ -1,11 +1,11 @@
-"""Leads ports of the machine to a program in a cluster's network, as long as that program runs.
+"""Leads ports of the machine to a program in a cluster's network, and back, as long as that program runs.
 
-The sockets are opened before the process leaves the machine's network, and the relay is forked afterwards.
+The machine's sockets are opened before the process leaves the machine's network, and the relay is forked afterwards.
 """
 
 import os
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
 from functools import partial
 from ipaddress import IPv4Address
@@ -34,6 +34,10 @@ class ProgramPort(NamedTuple):
         """Whether the address is the same on both sides."""
         return (self.ip, self.port) == (_LOOPBACK_IP, self.target)
 
+    @property
+    def relay_target(self) -> RelayTarget:
+        return RelayTarget((_LOOPBACK_IP, self.target))
+
     @classmethod
     def parse(cls, text: str) -> ProgramPort:
         """Parse `[[IP:]MACHINE_PORT:]PORT`. Raises ValueError."""
@@ -51,8 +55,15 @@ class ProgramPort(NamedTuple):
         return cls(str(IPv4Address(ip)), int(port), int(target))
 
 
-def start_relay(targets: Mapping[socket.socket, int]) -> None:
-    """Relay from listeners to ports of this network's 127.0.0.1, until this process ends. Raises OSError.
+class RelayTarget(NamedTuple):
+    """The address to which a listener leads, and the source of sockets in the network of that address."""
+
+    address: tuple[str, int]
+    create_socket: Callable[[], socket.socket] = socket.socket
+
+
+def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
+    """Relay from listeners to their targets, until this process ends. Raises OSError.
 
     The relay is no child of this process, whose program might wait for all its children.
     """
@@ -72,18 +83,18 @@ def start_relay(targets: Mapping[socket.socket, int]) -> None:
         os._exit(0)
 
 
-async def _relay_while_running(targets: Mapping[socket.socket, int], program: int) -> None:
+async def _relay_while_running(targets: Mapping[socket.socket, RelayTarget], program: int) -> None:
     loop = asyncio.get_running_loop()
     has_ended = asyncio.Event()
     loop.add_reader(program, has_ended.set)
     async with ConnectionTasks() as tasks:
         with ExitStack() as acceptors:
-            for listener, port in targets.items():
-                acceptors.enter_context(closing(ConnectionAcceptor(listener, partial(_relay, port), tasks)))
+            for listener, target in targets.items():
+                acceptors.enter_context(closing(ConnectionAcceptor(listener, partial(_relay, target), tasks)))
             await has_ended.wait()
         loop.remove_reader(program)
         await asyncio.sleep(_DRAIN_S)
 
 
-async def _relay(port: int, connection: socket.socket, client: object) -> None:
-    await relay_accepted_socket(connection, connect_socket(socket.socket(), (_LOOPBACK_IP, port), _CONNECT_TIMEOUT_S))
+async def _relay(target: RelayTarget, connection: socket.socket, client: object) -> None:
+    await relay_accepted_socket(connection, connect_socket(target.create_socket(), target.address, _CONNECT_TIMEOUT_S))

@@ -6,7 +6,7 @@ Programs in Go never use a proxy for loopback addresses. Most others, such as cu
 import shlex
 from collections.abc import Iterable, Mapping
 
-_PROXY_VARIABLES = ("HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy")
+PROXY_VARIABLES = ("HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy")
 _EXCEPTION_VARIABLES = ("NO_PROXY", "no_proxy")
 _API_HOST = "127.0.0.1"
 
@@ -41,7 +41,7 @@ def proxy_warning(environment: Mapping[str, str]) -> str:
 
 
 def _proxy_variable(environment: Mapping[str, str]) -> str:
-    return next((name for name in _PROXY_VARIABLES if environment.get(name)), "")
+    return next((name for name in PROXY_VARIABLES if environment.get(name)), "")
 
 
 def _split_rules(text: str) -> list[str]:

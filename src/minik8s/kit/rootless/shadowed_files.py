@@ -5,6 +5,7 @@ tmpfs takes the place of the file's directory, and its other entries lead to the
 """
 
 import os
+import tempfile
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
@@ -33,6 +34,14 @@ def shadow_file(file: Path, text: str) -> None:
             _pass_through(entry, directory / entry.name)
     # The user cannot write the machine's directory, so a pod with a hostPath volume must not write this one.
     kernel.mount("tmpfs", directory, flags=kernel.MS_REMOUNT | kernel.MS_RDONLY)
+
+
+def cover_file(file: Path, content: bytes) -> None:
+    """Replaces a file by one of this user, in this mount namespace, until the machine replaces it. Raises OSError."""
+    with tempfile.NamedTemporaryFile(prefix="minik8s-", buffering=0) as cover:
+        cover.write(content)
+        os.fchmod(cover.fileno(), 0o644)
+        kernel.mount(cover.name, file, flags=kernel.MS_BIND)
 
 
 def is_link_on_machine(path: Path) -> bool:
