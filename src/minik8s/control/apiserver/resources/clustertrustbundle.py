@@ -43,9 +43,9 @@ def _bundle_errors(text: str) -> list[str]:
         return ["at least one trust anchor must be provided"]
     if errors := [f"entry {index} {error}" for index, block in enumerate(blocks) if (error := _anchor_error(block))]:
         return errors
-    positions: dict[x509.Certificate | None, list[str]] = {}
+    positions: dict[bytes, list[str]] = {}
     for index, block in enumerate(blocks):
-        positions.setdefault(block.certificate(), []).append(str(index))
+        positions.setdefault(block.der, []).append(str(index))
     repeated = [" ".join(indices) for indices in positions.values() if len(indices) > 1]
     return [f"duplicate trust anchor (indices [{indices}])" for indices in repeated]
 
