@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.api import apps_v1, errors
 from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS, HorizontalPodAutoscaler
+from minik8s.api.conditions import is_condition_true
 from minik8s.api.request import MERGE_PATCH, Response
 from minik8s.client.client import Client
 from minik8s.control.controllers.autoscaling.horizontalpodautoscaler import HorizontalPodAutoscalerController
@@ -192,6 +193,8 @@ def autoscaled(current, metrics, **spec):
     async def respond(request):
         if request.resource == "absent" or (request.subresource, request.version) == ("old", "v1beta2"):
             raise errors.unknown_path()
+        if request.resource == "empty":
+            return Response(msgspec.json.encode({"items": [{"value": "0"}]}))
         if request.subresource != "scale":
             return Response(msgspec.json.encode({"items": items[request.group.partition(".")[0]]}))
         size = {"replicas": size_of(cluster)} if size_of(cluster) else {}
@@ -286,3 +289,27 @@ async def test_hpa_scales_to_zero_and_back_but_leaves_a_users_zero_alone():
         await reason(handler, "ScalingActive", "ScalingDisabled")
         await replicas(handler, 0)
         assert (await call(handler, "get", AUTOSCALERS, **WHERE, name="web"))["status"]["observedGeneration"] == 1
+
+
+@pytest.mark.parametrize(("reason", "may_be_stored"), [("Timeout", True), ("Forbidden", False)])
+def test_failed_write_of_zero_is_remembered_if_it_may_have_been_stored(reason, may_be_stored):
+    cluster = autoscaled(1, [queue("empty", averageValue="5")], minReplicas=0)
+    cluster.refused["scale deployments"] = reason
+    cluster.reconcile()
+    assert is_condition_true(cluster.only(HORIZONTALPODAUTOSCALERS), "ScaledToZero") == may_be_stored
+
+
+def test_zero_is_announced_before_it_is_written():
+    cluster = autoscaled(1, [queue("empty", averageValue="5")], minReplicas=0)
+    cluster.refused["status horizontalpodautoscalers"] = "Timeout"
+    assert cluster.reconcile()[-1] == "raise Timeout"
+    assert size_of(cluster) == 1
+
+
+def test_target_without_pods_shows_the_whole_load():
+    cluster = autoscaled(0, TWENTY, minReplicas=0)
+    zero = {"type": "ScaledToZero", "status": "True"}
+    cluster.change(HORIZONTALPODAUTOSCALERS, "web", status={"desiredReplicas": 0, "conditions": [zero]})
+    cluster.reconcile()
+    (shown,) = cluster.only(HORIZONTALPODAUTOSCALERS).status.currentMetrics
+    assert (size_of(cluster), shown.external.current.averageValue) == (20, "100")

@@ -302,8 +302,11 @@ class HorizontalPodAutoscalerController:
                     if scale["spec"] == evaluated_scale["spec"]:
                         continue
                 message = f"the HPA controller was unable to update the target scale: {error.message}"
-                finding = AutoscalerCondition("AbleToScale", False, "FailedUpdateScale", message)
-                raise EvaluationFailed("FailedRescale", f"{event_message}; error: {error.message}", finding) from error
+                findings = [AutoscalerCondition("AbleToScale", False, "FailedUpdateScale", message)]
+                if not desired and error.code >= 500:
+                    findings.append(_SCALED_TO_ZERO)  # The write may have been stored, and must not pass for a user's.
+                event_message += f"; error: {error.message}"
+                raise EvaluationFailed("FailedRescale", event_message, *findings) from error
         self._emit_event(autoscaler, NORMAL, "SuccessfulRescale", event_message)
 
     def _emit_event(self, autoscaler: HorizontalPodAutoscaler, type_: str, reason: str, message: str) -> None:

@@ -106,7 +106,7 @@ def replicas_for_value_per_pod(
     """Computes replicas so that a single value, divided by their number, is `target`."""
     is_near_target = current > 0 and rules.is_within_tolerance(usage / (target * current))
     replicas = current if is_near_target else _round_up_replicas(usage / target)
-    average = ceil(usage / current) if current else 0
+    average = ceil(usage / max(current, 1))  # Without pods, the status shows the whole load that waits for one.
     return ReplicaProposal(replicas, average)
 
 
