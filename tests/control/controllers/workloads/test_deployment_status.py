@@ -147,6 +147,8 @@ def test_more_new_ready_or_available_pods_or_fewer_old_ones_restart_the_deadline
         ({}, {}, {"rollout_to": "web"}, "FoundNewReplicaSet", 600),
         ({}, was_progressing("NewReplicaSetAvailable"), {"rollout_to": "web"}, "ReplicaSetUpdated", 600),
         ({}, was_progressing("NewReplicaSetCreated") | {"replicas": 1}, {}, "ReplicaSetUpdated", 600),
+        ({}, was_progressing("ReplicaSetUpdated"), {"created": "web"}, "NewReplicaSetCreated", 600),
+        ({}, was_progressing("NewReplicaSetCreated"), {"created": "web"}, "NewReplicaSetCreated", 501),
         ({}, was_progressing("ReplicaSetUpdated", -599), {}, "ReplicaSetUpdated", 2),
         ({}, was_progressing("ReplicaSetUpdated", -600), {}, "ProgressDeadlineExceeded", None),
         ({}, was_progressing("DeploymentPaused", -900), {}, "DeploymentResumed", 600),

@@ -152,8 +152,8 @@ def _report_pause(conditions: _DeploymentConditions, *, is_paused: bool) -> None
 def _report_start(conditions: _DeploymentConditions, *, created: str, rollout_to: str) -> None:
     """Starts the progress deadline if a rollout begins."""
     progressing = conditions.get("Progressing")
-    if created:
-        conditions.renew("Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"')
+    if created:  # As upstream, the deadline goes on if the previous ReplicaSet has not even got a pod.
+        conditions.set("Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"')
     elif rollout_to and progressing:
         conditions.renew("Progressing", "True", "ReplicaSetUpdated", f'ReplicaSet "{rollout_to}" is progressing.')
     elif rollout_to:
