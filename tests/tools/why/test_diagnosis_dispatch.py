@@ -275,6 +275,12 @@ def test_pod_that_waits_for_devices_is_diagnosed(classes: list[str], cause: str)
     roomy = node_with_image() | {"status": node_with_image()["status"] | {"allocatable": {"pods": "9"}}}
     diagnosis = diagnose("pods", waiting_pod, cluster_objects_from_documents([waiting_pod, roomy, claim, *offered]))
     assert cause in diagnosis.cause
+    assert "DeviceTaintRule" not in diagnosis.advice
+
+    spec = {"deviceSelector": {}, "taint": {"key": "repair", "effect": "NoSchedule"}}
+    rule = {**group, "kind": "DeviceTaintRule", "metadata": {"name": "repair"}, "spec": spec}
+    objects = cluster_objects_from_documents([waiting_pod, roomy, claim, rule, *offered])
+    assert "DeviceTaintRule repair taints devices" in diagnose("pods", waiting_pod, objects).advice
 
 
 def test_pod_that_waits_for_a_claim_template_is_diagnosed() -> None:

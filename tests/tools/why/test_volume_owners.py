@@ -132,3 +132,15 @@ def test_path_that_only_the_machine_has_needs_extra_mounts():
 @pytest.mark.parametrize(("reason", "is_healthy"), [("ProvisioningFailed", True), ("VolumeResizeFailed", False)])
 def test_bound_claim_is_healthy_despite_provisioning_failed_but_not_despite_resize_failed(reason, is_healthy):
     assert ask([CLAIM, event(CLAIM, reason, "no space") | {"type": "Warning"}]).is_healthy == is_healthy
+
+
+@pytest.mark.parametrize(
+    ("failure", "advice"),
+    [
+        ("credential bundle is not issued yet", "Run a signer"),
+        ('PodCertificateRequest was permanently denied: reason="No" message=""', "replace the pod"),
+    ],
+)
+def test_pod_without_its_certificate_needs_a_signer_or_a_new_request(failure, advice):
+    web = pod(state=CREATING)
+    assert advice in ask([web, event(web, "FailedMount", f'MountVolume.SetUp failed for volume "v": {failure}')]).advice

@@ -80,6 +80,7 @@ _CHANGES_MAX = 4
 _TRIED_MAX = 10
 _SEE_NODES = "See the reason for each node below."
 _DEVICES = ("resourceclaims.resource.k8s.io", "resourceslices.resource.k8s.io", "deviceclasses.resource.k8s.io")
+_TAINT_RULES = "devicetaintrules.resource.k8s.io"
 _STORAGE = {
     "persistentvolumeclaims": PersistentVolumeClaim,
     "persistentvolumes": PersistentVolume,
@@ -434,6 +435,9 @@ def _diagnose_without_remedy(
     advice = _SEE_NODES
     if any(result.plugin == dynamicresources.NAME for result in results):
         advice = "See the pod's ResourceClaims, and the devices in ResourceSlices."
+        for rule in objects.list_objects(_TAINT_RULES):
+            if rule["spec"]["taint"]["effect"] != "None":
+                advice += f" {display_name(rule)} taints devices."
     return Diagnosis(f"{subject} is pending: 0/{len(results)} nodes are available: {counts}", advice=advice)
 
 
@@ -466,7 +470,7 @@ def _build_simulation(pod: Document, objects: ClusterObjects) -> SchedulerSimula
         _models_by_key(objects, _DEVICES[0], ResourceClaim),
         _models_by_key(objects, _DEVICES[1], ResourceSlice),
         _models_by_key(objects, _DEVICES[2], DeviceClass),
-        _models_by_key(objects, "devicetaintrules.resource.k8s.io", DeviceTaintRule),
+        _models_by_key(objects, _TAINT_RULES, DeviceTaintRule),
     )
     return SchedulerSimulation(snapshot, StorageObjects(*storage), attached, filters, nodes, with_classes)
 

@@ -66,6 +66,10 @@ def _diagnose_limits(autoscaler: Document, active: Document, able: Document) -> 
         why = f"{subject} does not add pods: it has reached its maxReplicas of {spec['maxReplicas']}{usage}"
         fix = replace_field_command("horizontalpodautoscaler", autoscaler, "/spec/maxReplicas", 2 * spec["maxReplicas"])
         return Diagnosis(why, fix, assumption="it may have twice as many pods")
+    if limited.get("reason") == "ScaleUpLimit" and not status_of(autoscaler).get("desiredReplicas"):
+        why = f"{subject} does not add pods: its behavior.scaleUp allows none to be added to 0{usage}"
+        advice = "A percentage of 0 is 0. Add a policy of the type Pods, with the selectPolicy Max."
+        return Diagnosis(why, advice=advice)
     if active.get("status") != "True":
         return unknown_diagnosis(f"{subject} has not been evaluated yet")
     state = f"{subject} works: {able.get('message') or active.get('message')}{usage}"

@@ -236,6 +236,10 @@ def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObj
             advice += "and create both again unless a controller does."
     if "hostPath type check failed" in failures[0]:
         advice = "Correct the path or its type. With the type DirectoryOrCreate, the node creates a missing directory."
+    if "credential bundle is not issued yet" in failures[0]:
+        advice = "Run a signer that answers the pod's PodCertificateRequest. Kubernetes brings none."
+    if "PodCertificateRequest was permanently" in failures[0]:
+        advice = "Remove the signer's reason, and replace the pod: the kubelet does not ask again."
     if "no extraMounts" in failures[0]:
         advice = EXTRA_MOUNTS_ADVICE
     if "no --mount" in failures[0]:
