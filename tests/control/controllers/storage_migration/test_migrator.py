@@ -1,12 +1,15 @@
 """A StorageVersionMigration writes objects again, and then takes old versions out of their definition."""
 
 import msgspec
+import pytest
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.conditions import conditions_of, find_condition
 from minik8s.api.documents import Document
+from minik8s.api.errors import StatusError, unknown_path
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import document_of
+from minik8s.api.request import Request
 from minik8s.api.storagemigration_v1 import STORAGEVERSIONMIGRATIONS
 from minik8s.client.client import Client
 from minik8s.client.unstructured import PartialObject
@@ -86,3 +89,31 @@ async def test_migration_of_an_unknown_resource_fails_after_a_minute() -> None:
         assert await true_conditions(client) == []
         await settle(20)
         assert await true_conditions(client) == ["Failed"]
+
+
+@pytest.mark.parametrize(
+    ("error", "result", "stored"),
+    [
+        (StatusError("TooManyRequests", "later"), "Succeeded", ["v2"]),
+        (StatusError("InternalError", "the webhook is down"), "Succeeded", ["v2"]),
+        (StatusError("Forbidden", "a policy denies it"), "Failed", ["v1", "v2"]),
+        (unknown_path(), "Failed", ["v1", "v2"]),
+    ],
+    ids=["throttled", "broken", "denied", "not served"],
+)
+@in_virtual_time
+async def test_write_that_fails_is_repeated_or_keeps_the_old_version_stored(
+    error: StatusError, result: str, stored: list[str]
+) -> None:
+    errors = [error]
+
+    async def fail_once(request: Request) -> None:
+        if (request.verb, request.resource) == ("patch", "carts") and errors:
+            raise errors.pop()
+
+    async with steered_controllers(StorageVersionMigrator) as (client, transport):
+        await store_cart_in_old_version(client)
+        transport.before = fail_once
+        await migrate(client)
+        await settle(20)
+        assert (await true_conditions(client), await stored_versions(client)) == ([result], stored)

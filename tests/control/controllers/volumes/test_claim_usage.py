@@ -8,9 +8,9 @@ from tests.helpers.factories import pod_document
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 
 
-async def unused(client: Client) -> str | None:
+async def unused(client: Client, name: str = "data") -> str | None:
     await settle(1)
-    return condition_status(await client.get(PERSISTENTVOLUMECLAIMS, "data", namespace="default"), "Unused")
+    return condition_status(await client.get(PERSISTENTVOLUMECLAIMS, name, namespace="default"), "Unused")
 
 
 @in_virtual_time
@@ -27,6 +27,12 @@ async def test_bound_claim_is_unused_unless_an_unfinished_pod_names_it() -> None
         assert await unused(client) == "False"
         await client.patch(PODS, "web", {"status": {"phase": "Succeeded"}}, namespace="default", subresource="status")
         assert await unused(client) == "True"
+
+        ephemeral = [{"name": "a", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}]
+        await client.create(PERSISTENTVOLUMECLAIMS, {"metadata": {"name": "b-a"}, "spec": spec}, namespace="default")
+        await client.patch(PERSISTENTVOLUMECLAIMS, "b-a", bound, namespace="default", subresource="status")
+        await client.create(PODS, pod_document("b", spec={"volumes": ephemeral}), namespace="default")
+        assert await unused(client, "b-a") == "True", "the pod needs a claim of this name that it owns"
 
         held = {"name": "held", "finalizers": ["example.com/hold"]}
         await client.create(PODS, pod_document(spec={"volumes": volumes}) | {"metadata": held}, namespace="default")

@@ -165,3 +165,14 @@ def test_node_with_the_most_room_scores_highest_unless_a_shape_says_otherwise():
         50,
         10,
     ]
+
+
+def test_capacity_of_the_driver_scores_only_a_node_without_an_existing_volume():
+    driver = msgspec.convert({"metadata": {"name": "d"}, "spec": {"storageCapacity": True}}, CSIDriver)
+    sizes = {"n1": "100Gi", "n2": "20Gi"}
+    offers = {name: capacity(size, **{"kubernetes.io/hostname": name}) for name, size in sizes.items()}
+    existing = [volume("v", size="2Gi", nodeAffinity=on_node("n1"))]
+    found = storage([claim("c"), claim("d")], existing)
+    found = replace(found, drivers={LATE.provisioner: driver}, capacities=offers)
+    nodes = [NodeInfo(name, named_node(name)) for name in sizes]
+    assert pod_volume_needs(pod_with_claims("c", "d"), found).rank_nodes(None, nodes) == [50, 90]

@@ -27,6 +27,8 @@ async def test_bundles_are_selected_by_name_or_by_signer_and_labels() -> None:
             metadata = {"name": f"shop.example:pods:{name}", "labels": {"stage": stage}}
             spec = {"signerName": SIGNER, "trustBundle": text}
             await admin.create(CLUSTERTRUSTBUNDLES, {"metadata": metadata, "spec": spec})
+        foreign = {"signerName": "bank.example/pods", "trustBundle": certificate("bank")}
+        await admin.create(CLUSTERTRUSTBUNDLES, {"metadata": {"name": "bank.example:pods:a"}, "spec": foreign})
         kubelet = Client(api.as_user(User("system:node:n1", ("system:nodes",))), field_manager="kubelet")
 
         named = ClusterTrustBundleProjection(path="ca", name="shop.example:pods:c")
