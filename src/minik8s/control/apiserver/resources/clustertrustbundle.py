@@ -1,7 +1,5 @@
 """ClusterTrustBundle: CA certificates that all pods may read. Defines its validation and table columns."""
 
-lazy from cryptography import x509
-
 from minik8s.api import certificates_v1
 from minik8s.api.documents import Document, spec_of
 from minik8s.api.errors import Cause
@@ -56,12 +54,9 @@ def _anchor_error(block: PemBlock) -> str:
         return f"has bad block type: {block.label}"
     if block.has_headers:
         return "has PEM block headers"
-    certificate = block.certificate()
-    if certificate is None:
+    if block.certificate() is None:
         return "does not parse as X.509"
-    extensions = [extension.value for extension in certificate.extensions]
-    is_ca = any(isinstance(extension, x509.BasicConstraints) and extension.ca for extension in extensions)
-    return "" if is_ca else "does not have the CA bit set"
+    return "" if block.is_ca() else "does not have the CA bit set"
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:

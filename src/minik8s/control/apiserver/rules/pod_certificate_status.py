@@ -84,7 +84,7 @@ def _issued_errors(status: Document, spec: Document) -> list[Cause]:
     if any(block.label != CERTIFICATE for block in blocks):
         return [invalid(_CHAIN, chain, "issued certificate chain must consist entirely of CERTIFICATE PEM blocks")]
     leaf, *intermediates = [block.certificate() for block in blocks]
-    if leaf is None:
+    if leaf is None or not _has_readable_extensions(leaf):
         return [invalid(_CHAIN, chain, "leaf certificate does not parse as valid X.509")]
     if None in intermediates:
         return [invalid(_CHAIN, chain, "intermediate certificate does not parse as valid X.509")]
@@ -93,6 +93,14 @@ def _issued_errors(status: Document, spec: Document) -> list[Cause]:
         return [*causes, invalid(_CHAIN, chain, "leaf certificate was not issued to the requested public key")]
     causes += _missing_time_errors(status)
     return causes or _time_errors(status, leaf, lifetime_s_max=spec["maxExpirationSeconds"])
+
+
+def _has_readable_extensions(leaf: x509.Certificate) -> bool:
+    try:
+        _ = leaf.extensions  # They are parsed on first use.
+    except ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
+        return False
+    return True
 
 
 def _has_requested_key(leaf: x509.Certificate, spec: Document) -> bool:
