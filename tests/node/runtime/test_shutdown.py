@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from minik8s.node.runtime.shutdown import GRACE_PERIOD, grace_period_s
+from minik8s.node.runtime.shutdown import GRACE_PERIOD, PRE_STOP_HANDLER, SIDECAR_INDEX, grace_period_s
 from minik8s.node.runtime.shutdown_files import ShutdownFiles
 from tests.helpers.waiting import until
 from tests.node.runtime.process import running_runtime, runtime_in_process
@@ -98,3 +98,46 @@ def test_pre_stop_hooks_run_before_the_signal_and_within_the_grace_period(tmp_pa
     notes = ShutdownFiles(tmp_path / "root").read_notes()
     assert "the preStop hook of container m of pod default/slow did not end within 3 s" in notes
     assert "the preStop hook of container m of pod default/missing has failed" in notes
+
+
+SAVES_WHEN_TOLD = """import os, time
+print("ready", flush=True)
+while not os.path.exists("/tmp/stop"):
+    time.sleep(0.02)
+time.sleep(3)
+print("saved", flush=True)
+"""
+NEEDS_SIDECARS = """import os, signal, socket, sys, time
+port, needed = int(sys.argv[1]), map(int, sys.argv[2:])
+server = socket.create_server(("", port))
+signal.pthread_sigmask(signal.SIG_BLOCK, [15])
+print("ready", flush=True)
+signal.sigwait([15])
+for other in needed:
+    time.sleep(0.5)
+    socket.create_connection(("127.0.0.1", other))
+print("saved", flush=True)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.own_node
+def test_programs_save_their_data_after_their_hook_and_before_their_sidecars_end(tmp_path):
+    hook = json.dumps({"exec": {"command": ["touch", "/tmp/stop"]}})
+    containers = {
+        "first": ([NEEDS_SIDECARS, "8001"], {SIDECAR_INDEX: "0"}),
+        "second": ([NEEDS_SIDECARS, "8002", "8001"], {SIDECAR_INDEX: "2"}),
+        "main": ([NEEDS_SIDECARS, "8003", "8001", "8002"], {}),
+        "deaf": ([SAVES_WHEN_TOLD], {PRE_STOP_HANDLER: hook}),
+    }
+
+    async def main() -> dict[str, str]:
+        async with runtime_in_process(tmp_path, stop_grace_s=60) as runtime:
+            sandbox = runtime.sandbox_config("db")
+            sandbox_id = await runtime.client.run_sandbox(sandbox)
+            for name, (args, annotations) in containers.items():
+                await runtime.launch(sandbox_id, sandbox, name, "python3", "-c", *args, annotations=annotations)
+            await until(lambda: all(runtime.log_text("db", name) for name in containers))
+        return {name: runtime.log_text("db", name).split()[-1] for name in containers}
+
+    assert asyncio.run(main()) == dict.fromkeys(containers, "saved")

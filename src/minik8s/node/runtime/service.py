@@ -405,8 +405,10 @@ class RuntimeService:
     async def _try_shut_down_container(self, container: Container, grace_s_max: float) -> None:
         """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
         with _logging_failure("failed to stop container", container=container.record.id):
-            pod_ip = self._index.sandboxes[container.record.sandbox_id].record.ip
-            await shut_down_container(container, pod_ip, grace_s_max, ShutdownFiles(self._state.root), self._clock)
+            sandbox = self._index.sandboxes[container.record.sandbox_id].record
+            pod_containers = self._index.sandbox_containers(sandbox.id)
+            files = ShutdownFiles(self._state.root)
+            await shut_down_container(container, pod_containers, sandbox.ip, grace_s_max, files, self._clock)
 
     async def _try_stop_sandbox(self, sandbox: Sandbox) -> bool:
         """Stops a sandbox and returns whether all its resources are removed. If not, the next stop tries again."""

@@ -1,10 +1,13 @@
 """Stops a container because its runtime stops, and gives it the grace period of its pod to save its data.
 
-The kubelet has ended by then, so it passes the period and the preStop hook in annotations of each container. Unlike
-StopContainer, a shutdown does not wait for a program that cannot notice the signal, such as `sleep` as process 1.
+The kubelet has ended by then, so it passes the period, the preStop hook and the order of sidecars in annotations of
+each container. Unlike StopContainer, a shutdown does not wait for a program that has no hook and cannot notice the
+signal, such as `sleep` as process 1.
 """
 
 import asyncio
+import math
+from collections.abc import Iterable
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -17,21 +20,36 @@ log = get_logger(__name__)
 # Upstream's kubelet sets these annotations, too.
 GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
 PRE_STOP_HANDLER = "io.kubernetes.container.preStopHandler"
+SIDECAR_INDEX = "minik8s.io/sidecar-index"  # the place of a sidecar among the init containers; only ours sets it
 GRACE_S_MIN = 2.0  # as in upstream's kubelet; also in a hurried shutdown
 _HURRY_CHECK_S = 0.1
 
 
 async def shut_down_container(
-    container: Container, pod_ip: str, grace_s_max: float, files: ShutdownFiles, clock: Clock
+    container: Container,
+    pod_containers: Iterable[Container],
+    pod_ip: str,
+    grace_s_max: float,
+    files: ShutdownFiles,
+    clock: Clock,
 ) -> None:
-    """Runs the preStop hook and sends the stop signal. At the end of the grace period, it kills what is left."""
+    """Runs the preStop hook and sends the stop signal. At the end of the grace period, it kills what is left.
+
+    A sidecar gets its signal when those of `pod_containers` that have started after it have ended.
+    """
     grace_s = grace_period_s(container.config.annotations.get(GRACE_PERIOD, ""), grace_s_max)
-    has_hook = PRE_STOP_HANDLER in container.config.annotations and container.record.state == "running"
-    if has_hook and grace_s > 0 and not files.is_hurried():
-        begun_s = clock.monotonic_s()
-        await _wait_for_hook(container, pod_ip, grace_s, files, clock)
-        grace_s = max(round(grace_s - (clock.monotonic_s() - begun_s)), min(grace_s, GRACE_S_MIN))
-    if grace_s > 0 and await container.send_stop_signal():
+    has_time = grace_s > 0 and container.record.state == "running" and not files.is_hurried()
+    runs_hook = has_time and PRE_STOP_HANDLER in container.config.annotations
+    if has_time:
+        deadline_s = clock.monotonic_s() + grace_s
+        if runs_hook:
+            await _wait_for_hook(container, pod_ip, grace_s, files, clock)
+        for other in pod_containers:
+            if _start_order(other) > _start_order(container):
+                await _wait_while_running(other, deadline_s, files, clock)
+        grace_s = max(round(deadline_s - clock.monotonic_s()), min(grace_s, GRACE_S_MIN))
+    # A hook is the usual way to stop a program that no signal reaches, and may return before that has saved its data.
+    if grace_s > 0 and (await container.send_stop_signal() or runs_hook):
         await _wait_for_exit(container, grace_s, files, clock)
     await container.stop(0)
 
@@ -41,6 +59,18 @@ def grace_period_s(annotation: str, grace_s_max: float) -> float:
     if not annotation.isdecimal():
         return grace_s_max
     return min(max(float(annotation), GRACE_S_MIN), grace_s_max)
+
+
+def _start_order(container: Container) -> float:
+    """Returns a number that is greater for those containers of a pod that start later, and so may use the others."""
+    index = container.config.annotations.get(SIDECAR_INDEX, "")
+    return float(index) if index.isdecimal() else math.inf
+
+
+async def _wait_while_running(container: Container, deadline_s: float, files: ShutdownFiles, clock: Clock) -> None:
+    while container.record.state == "running" and clock.monotonic_s() < deadline_s and not files.is_hurried():
+        if await container.exits_within(_HURRY_CHECK_S):
+            return
 
 
 async def _wait_for_hook(container: Container, pod_ip: str, grace_s: float, files: ShutdownFiles, clock: Clock) -> None:

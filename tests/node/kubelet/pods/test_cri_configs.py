@@ -9,6 +9,7 @@ from minik8s.node.kubelet.pods.cri_configs import container_config, log_director
 from minik8s.node.kubelet.pods.pod_directories import log_directories
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import volumes
+from minik8s.node.runtime.shutdown import SIDECAR_INDEX
 from minik8s.wire.cri.api_pb2 import ContainerConfig, DNSConfig, NamespaceMode, PortMapping
 from tests.node.kubelet.factories import api_pod
 
@@ -87,6 +88,16 @@ def test_runtime_learns_the_pre_stop_hook_and_the_ports_that_it_can_name():
     ).annotations
     assert json.loads(annotations["io.kubernetes.container.preStopHandler"]) == hook
     assert json.loads(annotations["io.kubernetes.container.ports"]) == ports
+
+
+def test_runtime_learns_the_order_of_sidecars():
+    sidecar = {"restartPolicy": "Always"}
+    pod = api_pod(initContainers=[{"name": "a"} | sidecar, {"name": "once"}, {"name": "b"} | sidecar])
+    configs = [
+        container_config(pod, container, 0, {}, [], profiles=Path(), host=HostResources())
+        for container in (*pod.spec.initContainers, *pod.spec.containers)
+    ]
+    assert [config.annotations.get(SIDECAR_INDEX) for config in configs] == ["0", None, "2", None]
 
 
 def test_container_gets_its_target_its_own_log_empty_variables_and_each_device_once():

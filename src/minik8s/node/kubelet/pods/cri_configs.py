@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.api.core_v1 import Container, Pod
-from minik8s.node.kubelet.lifecycle.restarts import container_hash, restart_policy
+from minik8s.node.kubelet.lifecycle.restarts import container_hash, is_sidecar, restart_policy
 from minik8s.node.kubelet.pods.termination import GRACE_S
 from minik8s.node.kubelet.runtime.cri import CONTAINER_NAME, DEFINITION, POD_NAME, POD_NAMESPACE, POD_UID
 from minik8s.node.kubelet.spec import resources, security
@@ -110,6 +110,7 @@ def container_config(
             "minik8s.io/restart-policy": restart_policy(pod, container),
             DEFINITION: container_hash(container),
             **_pre_stop_annotations(container),
+            **_sidecar_annotations(pod, container),
         },
         log_path=f"{container.name}/{attempt}.log",
         stdin=bool(container.stdin),
@@ -138,6 +139,14 @@ def _cri_mount(mount: DirectoryMount) -> cri.Mount:
     if mount.image:
         message.image.image = mount.image
     return message
+
+
+def _sidecar_annotations(pod: Pod, container: Container) -> dict[str, str]:
+    """Returns the annotation with which our runtime stops sidecars last when it stops itself."""
+    for index, init in enumerate(pod.spec.initContainers or ()):
+        if init.name == container.name and is_sidecar(init):
+            return {"minik8s.io/sidecar-index": str(index)}
+    return {}
 
 
 def _pre_stop_annotations(container: Container) -> dict[str, str]:
