@@ -11,7 +11,7 @@ import msgspec
 from minik8s.client.blocking import kubeconfig
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.directory.cluster_context import ClusterContext
+from minik8s.cluster.directory.cluster_context import ClusterContext, hides_current_context
 from minik8s.cluster.directory.cluster_lock import check_runs_nowhere_else
 from minik8s.cluster.directory.context_namespace import remember_namespace
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
@@ -105,7 +105,7 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
             if context.shares_name(file):
                 context.remove([file], is_everywhere=outcome == "deleted")
             elif not is_foreign:
-                kubeconfig.remove_entries(file, self.cluster.context)
+                kubeconfig.remove_entries(file, self.cluster.context, stays_current=hides_current_context(file))
         except kubeconfig.KubeconfigError as error:
             message = f"cluster {self.cluster.name} is {outcome}, but its context was not removed: {error}"
             raise kubeconfig.KubeconfigError(message) from error

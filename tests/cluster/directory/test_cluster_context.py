@@ -269,6 +269,25 @@ def test_deletion_of_a_cluster_of_up_gives_back_names_whatever_kubeconfig_has(
     assert (cluster_of("minik8s-x", "a"), read("b")) == (None, before)
 
 
+@pytest.mark.parametrize("delete", [False, True])
+def test_kubectl_does_not_turn_to_the_current_context_of_a_later_file(user: User, delete: bool) -> None:
+    write("a", has_cluster=False)
+    write("b", "production", current="production", name="production")
+    user.up()
+    user.down(delete=delete)
+    assert (cluster_of(), cluster_of("production")) == (None, FOREIGN)
+    assert user.up() not in (None, FOREIGN)
+
+
+def test_down_leaves_a_context_of_a_later_file_that_the_user_has_chosen(user: User) -> None:
+    write("a", has_cluster=False)
+    write("b", "production", "staging", current="production", name="production")
+    user.up()
+    kubeconfig.edit_file(Path("a"), lambda document: document | {"current-context": "staging"})
+    user.down()
+    assert read("a")["current-context"] == "staging"
+
+
 def test_cluster_of_up_takes_its_displaced_entries_back(user: User) -> None:
     write("a", has_cluster=False)
     user.up("first")

@@ -160,10 +160,18 @@ def has_other_entries(path: Path, own: Document, *, compares_users: bool) -> boo
     return differs("cluster", _AUTHORITY) or (compares_users and differs("user", "client-certificate-data"))
 
 
-def remove_entries(path: Path, name: str) -> None:
-    """Removes the entries of `name`, and deletes the file if it is then empty. Raises KubeconfigError."""
+def remove_entries(path: Path, name: str, *, stays_current: bool = False) -> None:
+    """Removes the entries of `name`, and deletes the file if it is then empty. Raises KubeconfigError.
+
+    With `stays_current`, a file whose current context is `name` keeps that word, so that clients refuse to work.
+    """
+
+    def edited(document: Document) -> Document:
+        keeps_name = stays_current and document.get("current-context") == name
+        return without_entries(document, name) | ({"current-context": name} if keeps_name else {})
+
     if path.is_file():
-        edit_file(path, lambda document: without_entries(document, name))
+        edit_file(path, edited)
 
 
 def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:

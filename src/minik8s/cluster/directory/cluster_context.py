@@ -138,6 +138,13 @@ class ClusterContext(msgspec.Struct, frozen=True, kw_only=True):
         return bool(context) and context != kubeconfig.find_entry(after, "context", self.owner.name)
 
 
+def hides_current_context(file: Path) -> bool:
+    """Whether a later file of KUBECONFIG has a current context, which kubectl would take if this one had none."""
+    group = _group_of(file)
+    later_files = group[group.index(file) + 1 :]
+    return any(document.get("current-context") for document in _read_files(later_files).values())
+
+
 def _group_of(file: Path) -> list[Path]:
     """Return the files of KUBECONFIG if `file` is one of them, and otherwise only `file`."""
     listed = _resolved(clientconfig.kubeconfig_paths())
