@@ -141,3 +141,21 @@ def test_programs_save_their_data_after_their_hook_and_before_their_sidecars_end
         return {name: runtime.log_text("db", name).split()[-1] for name in containers}
 
     assert asyncio.run(main()) == dict.fromkeys(containers, "saved")
+
+
+@pytest.mark.long
+@pytest.mark.own_node
+def test_hurried_shutdown_runs_no_hook(tmp_path):
+    hook, _ = HOOKS["exec"]
+
+    async def main() -> str:
+        async with runtime_in_process(tmp_path, stop_grace_s=60) as runtime:
+            sandbox = runtime.sandbox_config("web")
+            sandbox_id = await runtime.client.run_sandbox(sandbox)
+            annotations = {PRE_STOP_HANDLER: json.dumps(hook)}
+            await runtime.launch(sandbox_id, sandbox, "m", "python3", "-c", SERVER, annotations=annotations)
+            await until(lambda: runtime.log_text("web"))
+            ShutdownFiles(tmp_path / "root").hurry()
+        return runtime.log_text("web")
+
+    assert "hook" not in asyncio.run(main())
