@@ -55,9 +55,12 @@ def test_next_restore_replaces_a_killed_one(tmp_path, is_linked):
     assert not deletion.has_remains(tmp_path / "b") and not (tmp_path / "b" / DELETED_RECORD).exists()
 
 
-def test_linked_volumes_of_a_cluster_whose_deletion_was_killed_stay(tmp_path):
+@pytest.mark.parametrize("is_marked_by_another", [False, True])
+def test_linked_volumes_of_a_cluster_whose_deletion_was_killed_stay(tmp_path, is_marked_by_another):
     link_volumes(tmp_path)
     restore(tmp_path)
+    if is_marked_by_another:
+        (tmp_path / "large/.minik8s-restore").symlink_to("the token of another restore")
     (tmp_path / "large/files/rows").write_text("newer")
     (tmp_path / "b" / RECORD).rename(tmp_path / "b" / DELETED_RECORD)
     with pytest.raises(ClusterError, match="volumes contains other files"):
