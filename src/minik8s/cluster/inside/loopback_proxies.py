@@ -8,6 +8,7 @@ import socket
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from minik8s.cluster.inside.published_ports import open_listener
 from minik8s.kit.net.proxy_bypass import PROXY_VARIABLES
 
 _LOOPBACK_IP = "127.0.0.1"
@@ -28,7 +29,7 @@ def listen_for_proxies(environment: Mapping[str, str]) -> list[RelayedProxy]:
     proxies = []
     for variable in PROXY_VARIABLES:
         if url := _LOOPBACK_URL.fullmatch(environment.get(variable, "")):
-            listener = socket.create_server((_LOOPBACK_IP, 0))
+            listener = open_listener(_LOOPBACK_IP, 0)
             _, port = listener.getsockname()
             address = (url["host"].replace("localhost", _LOOPBACK_IP), int(url["port"]))
             proxies.append(RelayedProxy(variable, f"{url['start']}{_LOOPBACK_IP}:{port}", listener, address))

@@ -84,7 +84,7 @@ def _domain_of(cluster: Cluster) -> str:
 
 def _listen(port: ProgramPort) -> socket.socket:
     try:
-        return socket.create_server((port.ip, port.port))
+        return published_ports.open_listener(port.ip, port.port)
     except OSError as error:
         reason = os.strerror(error.errno or 0)
         raise ClusterError(f"--publish: cannot listen at {port.ip}:{port.port}: {reason}") from error

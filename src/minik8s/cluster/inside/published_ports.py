@@ -18,6 +18,7 @@ lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTask
 
 _LOOPBACK_IP = "127.0.0.1"
 _PORT_MAX = 65535
+_BACKLOG = 1024  # Some builds of Python have 128 as socket.SOMAXCONN.
 _CONNECT_TIMEOUT_S = 5.0
 _DRAIN_S = 2.0  # for the data that the program has sent just before its end
 
@@ -60,6 +61,11 @@ class RelayTarget(NamedTuple):
 
     address: tuple[str, int]
     create_socket: Callable[[], socket.socket] = socket.socket
+
+
+def open_listener(ip: str, port: int) -> socket.socket:
+    """Listen in this process's network, with room for a burst of clients. Raises OSError."""
+    return socket.create_server((ip, port), backlog=_BACKLOG)
 
 
 def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
