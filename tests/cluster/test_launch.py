@@ -24,6 +24,7 @@ from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.startup import own_membership
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.machine.facts import MachineFacts
 from tests.cluster.factories import wanted
 from tests.helpers.scenario import scenario
 from tests.store.serving import serving
@@ -39,6 +40,13 @@ def test_changed_machine_address_is_reported_with_a_remedy(tmp_path: Path) -> No
     with pytest.raises(StartupError, match=r"does not have the address 192\.0\.2\.1, .* --advertise-address NEW"):
         start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
     assert list_entries(tmp_path / "a") == [CLAIM, "cluster.json"]
+
+
+def test_refused_engine_leaves_no_cluster_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("minik8s.cluster.launch.collect_machine_facts", lambda: MachineFacts(missing=("runc",)))
+    with pytest.raises(StartupError, match="--engine oci cannot run here: there is no runc"):
+        start_cluster(tmp_path / "a", wanted(engine="oci"), StartupProgress(), 1.0, follow_parent=True)
+    assert not (tmp_path / "a").exists()
 
 
 def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:

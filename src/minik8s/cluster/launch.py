@@ -128,10 +128,11 @@ def _keeps_live_settings(previous: Cluster, settings: RequestedSettings) -> bool
 def _prepare_first_start(
     cluster: Cluster, directory: Path, fill_store: Callable[[Cluster, Path], None] | None, wait_s: float
 ) -> None:
-    """If this fails, the cluster is deleted. Otherwise it would keep a wrong address, or start empty the next time."""
+    """If this fails, the cluster is deleted. Otherwise it would keep a wrong address or engine, or start empty."""
     try:
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
             raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
+        _check_engine(cluster)
         _claim_external_store(cluster, directory, wait_s, is_new=True)
         if fill_store:
             fill_store(cluster, directory)
@@ -139,6 +140,11 @@ def _prepare_first_start(
         with lock_data_directory(directory.parent):
             deletion.delete_contents(directory)
         raise
+
+
+def _check_engine(cluster: Cluster) -> None:
+    if cluster.engine == "oci" and (error := doctor.engine_unavailable_reason("oci", collect_machine_facts())):
+        raise StartupError(f"--engine oci cannot run here: {error}")
 
 
 def _claim_external_store(cluster: Cluster, directory: Path, wait_s: float, *, is_new: bool) -> None:
@@ -325,8 +331,7 @@ class ClusterLauncher:
         installed_models.check_installed_models()
         if cluster.advertise_address and not is_local_address(cluster.advertise_address):
             raise StartupError(_lost_address_error(cluster, directory))
-        if cluster.engine == "oci" and (error := doctor.engine_unavailable_reason("oci", collect_machine_facts())):
-            raise StartupError(f"--engine oci cannot run here: {error}")
+        _check_engine(cluster)
         if cluster.engine == "process" and cluster.has_networks and (obstacle := find_network_obstacle()):
             raise StartupError(
                 f"the nodes of cluster {cluster.name} have networks of their own, which this machine no longer allows "
