@@ -1,8 +1,10 @@
-"""`why` tells an autoscaler that is slowed down from one that can never leave zero."""
+"""`why` names what keeps an autoscaler from adding pods."""
 
 import pytest
 
 from tests.tools.why.cluster_states import RUNNING, ask, document, pod, workload
+
+UNABLE = "unable to fetch metrics from resource metrics API"
 
 
 @pytest.mark.parametrize(
@@ -16,3 +18,20 @@ def test_policy_that_adds_no_pod_to_zero_is_a_problem(desired: int, reason: str,
     autoscaler = document("autoscaling/v2/HorizontalPodAutoscaler", "web", f"{spec}, {status}")
     answer = ask([autoscaler, *workload("Deployment", pod(state=RUNNING))])
     assert answer.is_problem == is_problem == ("allows none to be added to 0" in answer.cause)
+
+
+@pytest.mark.parametrize(
+    ("message", "is_missing"),
+    [
+        (f"{UNABLE}: the server could not find the requested resource (get pods.metrics.k8s.io)", True),
+        (f"{UNABLE}: the server is currently unable to handle the request (get pods.metrics.k8s.io)", False),
+        ("no metrics returned from resource metrics API", False),
+    ],
+)
+def test_metrics_server_is_missing_only_if_its_api_was_not_found(message: str, is_missing: bool) -> None:
+    spec = "spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}}"
+    status = f"status: {{conditions: [{{type: ScalingActive, status: 'False', message: '{message}'}}]}}"
+    autoscaler = document("autoscaling/v2/HorizontalPodAutoscaler", "web", f"{spec}, {status}")
+    answer = ask([autoscaler, *workload("Deployment", pod(state=RUNNING))])
+    assert answer.is_problem
+    assert ("has no metrics server" if is_missing else message) in answer.cause

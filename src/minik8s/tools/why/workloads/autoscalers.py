@@ -21,6 +21,7 @@ _METRICS_APIS = {
     "external.metrics|external metric": "external.metrics.k8s.io",
     "pods.metrics.k8s.io|resource metrics API": "metrics.k8s.io",
 }
+_NOT_SERVED = "could not find the requested resource"
 _METRICS_SERVER = "https://github.com/kubernetes-sigs/metrics-server/releases/latest/download/components.yaml"
 
 
@@ -106,6 +107,8 @@ def _diagnose_metric(subject: str, message: str, target: Document | None, object
             continue
         served = [api for api in objects.list_objects(APISERVICES) if api["spec"].get("group") == group]
         if not served and group == "metrics.k8s.io":
+            if _NOT_SERVED not in message:  # The metrics server of minik8s has no APIService.
+                break
             why = f"{subject} does nothing: the cluster has no metrics server"
             return Diagnosis(why, kubectl_command("apply", "-f", _METRICS_SERVER), assumption="you want to install it")
         if not served:
@@ -115,7 +118,10 @@ def _diagnose_metric(subject: str, message: str, target: Document | None, object
             return problem.with_subject(f"{subject} gets no metrics")
     if target and (problem := objects.problem_of(target)):
         return problem.with_subject(f"{subject} gets no metrics")
-    return Diagnosis(f"{subject} does nothing: {message}", advice="Check the pods and the source of the metric.")
+    advice = "Check the pods and the source of the metric."
+    if "no metrics returned from resource metrics API" in message:
+        advice = "New pods have no metrics at first, so ask again in a minute. Then check the metrics server."
+    return Diagnosis(f"{subject} does nothing: {message}", advice=advice)
 
 
 def _diagnose_missing_request(match: re.Match[str], target: Document, objects: ClusterObjects) -> Diagnosis:
