@@ -23,9 +23,10 @@ from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.faults.target_resolver import require_single_machine
 from minik8s.cluster.faults.targets import list_fault_targets
 from minik8s.cluster.processes.component_locks import injected_faults_directory
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.relay import RelayConnection, relay_accepted_socket
 from minik8s.kit.process.injected_faults import ProcessFaults
-from minik8s.kit.process.listener import BACKLOG, ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.process.network_fault_files import Address, listening_names
 
 

@@ -13,12 +13,12 @@ from typing import NamedTuple
 lazy import asyncio
 
 from minik8s.kit.linux import system_calls
+from minik8s.kit.net.backlog import BACKLOG
 lazy from minik8s.kit.net.relay import connect_socket, relay_accepted_socket
 lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 
 _LOOPBACK_IP = "127.0.0.1"
 _PORT_MAX = 65535
-_BACKLOG = 1024  # Some builds of Python have 128 as socket.SOMAXCONN.
 _CONNECT_TIMEOUT_S = 5.0
 _DRAIN_S = 2.0  # for the data that the program has sent just before its end
 
@@ -65,7 +65,7 @@ class RelayTarget(NamedTuple):
 
 def open_listener(ip: str, port: int) -> socket.socket:
     """Listen in this process's network, with room for a burst of clients. Raises OSError."""
-    return socket.create_server((ip, port), backlog=_BACKLOG)
+    return socket.create_server((ip, port), backlog=BACKLOG)
 
 
 def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:

@@ -44,10 +44,11 @@ from minik8s.cluster.loadbalancer.stalled_backends import (
 )
 from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.crypto.tls import client_context, context_trusting_ca
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
 from minik8s.kit.process.errors import StartError
-from minik8s.kit.process.listener import BACKLOG, ConnectionTasks, close_servers
+from minik8s.kit.process.listener import ConnectionTasks, close_servers
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)

@@ -9,9 +9,8 @@ from contextlib import ExitStack
 
 from minik8s.components.etcd.settings import FlagValues
 from minik8s.components.etcd.urls import CLIENT_URL, tcp_urls, urls_to_bind
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.store.initial_cluster import format_url, parse_url
-
-_BACKLOG = 1024
 
 
 def open_client_ports(values: FlagValues) -> dict[str, socket.socket]:
@@ -37,7 +36,7 @@ def _listen(url: str, cleanup: ExitStack) -> dict[str, socket.socket]:
     for bound_url in urls_to_bind("listen-client-urls", [url]):
         host = parse_url(bound_url)[0]
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        listener = cleanup.enter_context(socket.create_server((host, port), family=family, backlog=_BACKLOG))
+        listener = cleanup.enter_context(socket.create_server((host, port), family=family, backlog=BACKLOG))
         # asyncio does so only for sockets that it has created. Accepted connections inherit it.
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         port = listener.getsockname()[1]

@@ -50,6 +50,7 @@ from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
 from minik8s.kit.crypto.identity import Identity
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.process import descriptor_reserve, health
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.listener import close_servers
@@ -59,7 +60,6 @@ from minik8s.kit.time.clock import Clock
 log = get_logger(__name__)
 
 _READ_AHEAD_BYTES = 64 * 1024  # of the body of a request that waits
-_BACKLOG = 1024  # connections that wait in the kernel to be accepted
 _LISTED_PATHS = ("/flagz", "/healthz", "/livez", "/metrics", "/readyz", "/statusz", "/version")
 _CLEANUP_TIMEOUT_S = 1.0  # for connections that are still open after the shutdown periods
 _STREAMS_TIMEOUT_S = 1.0  # for watches to send their buffered events
@@ -346,9 +346,7 @@ class ApiServer:
         context = _make_tls_context(self._config, self._config.proxy_ca_file)
         reserve = descriptor_reserve.DescriptorReserve(descriptor_reserve.FROM_CLIENTS)
         try:
-            self._listener = await reserve.create_server(
-                make_protocol, address, port, context=context, backlog=_BACKLOG
-            )
+            self._listener = await reserve.create_server(make_protocol, address, port, context=context, backlog=BACKLOG)
             _, bound_port, *_ = self._listener.sockets[0].getsockname()
             yield bound_port
         except OSError as error:

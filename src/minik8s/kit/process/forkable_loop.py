@@ -21,10 +21,10 @@ from concurrent.futures import Executor
 from pathlib import Path
 from typing import Any
 
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.time.clock import MachineClock
 
 _LOOPBACK = "127.0.0.1"
-_BACKLOG = 1024
 _BUFFERED_BYTES_MAX = 16 * 2**20
 
 Address = tuple[str, int]
@@ -133,7 +133,7 @@ class ForkableLoop(asyncio.SelectorEventLoop):
             self.addresses = {
                 requested: new_address if address == name else address for requested, address in self.addresses.items()
             }
-        new.listen(_BACKLOG)
+        new.listen(BACKLOG)
         _replace_socket_fd(fd, new)
 
 

@@ -14,7 +14,6 @@ from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
 
-BACKLOG = 1024
 _ACCEPTS_AT_ONCE_MAX = 64  # before other sockets have their turn
 _ACCEPT_AGAIN_S = 0.1  # after a failure, such as too many open files
 _RETIREMENT_S = 1.0  # for the tasks that are still connecting a client

@@ -24,6 +24,7 @@ from typing import Any
 
 from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat
 from minik8s.kit.net import resolv
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.rootless import root_programs
 from minik8s.kit.rootless.namespace_sockets import NamespaceSockets
@@ -34,7 +35,6 @@ Address = tuple[str, int]
 RESOLV_CONF = Path("/etc/resolv.conf")
 _MESSAGE_BYTES_MAX = 4096
 _REQUEST_BYTES_MAX = 1 << 16  # The command of a program may name the directories of all nodes.
-_BACKLOG = 1024
 
 
 class SocketBroker:
@@ -125,7 +125,7 @@ def open_broker_socket(place: Path) -> socket.socket:
     with short_path(temporary_path) as name:
         listener.bind(name)
     temporary_path.chmod(0o600)
-    listener.listen(_BACKLOG)
+    listener.listen(BACKLOG)
     temporary_path.rename(place)
     return listener
 
@@ -235,7 +235,7 @@ def _create_socket(
                 new_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             new_socket.bind((address[0], address[1]))
             if kind == socket.SOCK_STREAM:
-                new_socket.listen(_BACKLOG)
+                new_socket.listen(BACKLOG)
     except OSError:
         new_socket.close()
         raise

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from socket import AF_UNIX, socket
 
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process import descriptor_reserve
 from minik8s.kit.process.errors import StartError
@@ -19,7 +20,6 @@ from minik8s.kit.rpc.methods import Resolve
 from minik8s.kit.rpc.server_connection import OpenCalls, ReconnectPause, ServerConnection
 
 _HANDSHAKE_TIMEOUT_S = 10.0
-_TCP_BACKLOG = 1024
 _UNIX_BACKLOG = 128
 
 
@@ -63,7 +63,7 @@ class RpcServer:
         timeout = _HANDSHAKE_TIMEOUT_S if context else None
         try:
             listener = await self._reserve.create_server(
-                self._new_connection, host, port, context=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
+                self._new_connection, host, port, context=context, ssl_handshake_timeout=timeout, backlog=BACKLOG
             )
         except OSError as error:
             raise StartError(f"cannot listen on {host}:{port}: {os.strerror(error.errno or 0)}") from error
@@ -76,7 +76,7 @@ class RpcServer:
         context = None if is_plain else self._context
         timeout = _HANDSHAKE_TIMEOUT_S if context else None
         listener = await self._reserve.create_server(
-            self._new_connection, sock=listening, context=context, ssl_handshake_timeout=timeout, backlog=_TCP_BACKLOG
+            self._new_connection, sock=listening, context=context, ssl_handshake_timeout=timeout, backlog=BACKLOG
         )
         self._listeners.append(listener)
 

@@ -1,7 +1,6 @@
 """`kubectl proxy`: serves the Kubernetes API over plain HTTP on this machine, with the user's credentials."""
 
 import re
-import socket
 import sys
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -10,6 +9,7 @@ from typing import Any
 
 from minik8s.client.blocking.errors import CommandError
 from minik8s.client.blocking.rest import RestClient
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kubectl.command_context import CommandContext
 from minik8s.kubectl.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 
@@ -36,7 +36,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
 class _ProxyServer(ThreadingHTTPServer):
     """Serves each connection in a thread. A client that leaves early is no error."""
 
-    request_queue_size = socket.SOMAXCONN
+    request_queue_size = BACKLOG
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         if not isinstance(sys.exception(), ConnectionError):

@@ -4,9 +4,10 @@ import asyncio
 import os
 from typing import Any, cast
 
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.bytestream import write_and_drain
 from minik8s.kit.process.errors import StartError
-from minik8s.kit.process.listener import BACKLOG, ConnectionTasks, close_servers
+from minik8s.kit.process.listener import ConnectionTasks, close_servers
 from minik8s.node.dns.resolver import Resolver
 from minik8s.node.dns.upstream_query import ServerAddress
 

@@ -3,7 +3,7 @@
 import socket
 from typing import Protocol
 
-from minik8s.kit.process.listener import BACKLOG
+from minik8s.kit.net.backlog import BACKLOG
 
 Address = tuple[str, int]
 

@@ -19,9 +19,10 @@ from typing import Any, NamedTuple
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.machine.mount_flags import locked_mount_flags
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.relay import RelayConnection, connect_socket, parse_sockaddr, relay_accepted_socket
 from minik8s.kit.netlink import ip_commands, nft_scripts
-from minik8s.kit.process.listener import BACKLOG, ConnectionAcceptor, ConnectionTasks
+from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.rootless.namespace_sockets import NamespaceSockets
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 

@@ -7,6 +7,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.kit.net.carried_connections import CARRIED
 from minik8s.kit.process.errors import StartError
@@ -18,7 +19,6 @@ lazy from minik8s.node.ingress.http.http1.server import Http1ServerConnection
 lazy from minik8s.node.ingress.http.http2.server import Http2ServerConnection
 
 _SHUTDOWN_S = 3.0  # for requests in progress
-_BACKLOG = 1024
 _PREFACE = b"PRI "  # The beginning of the preface of HTTP/2, and no method of HTTP/1.
 
 
@@ -39,7 +39,7 @@ def listen_on_ports(ip: str, ports: Iterable[int], interface: str = "") -> Itera
 
 def listening_socket(address: tuple[str, int]) -> socket.socket:
     """Returns a socket that listens at an address. Raises OSError."""
-    return socket.create_server(address, backlog=_BACKLOG)
+    return socket.create_server(address, backlog=BACKLOG)
 
 
 def bound_socket(kind: socket.SocketKind, address: tuple[str, int]) -> socket.socket:
@@ -61,7 +61,7 @@ async def serve_on_sockets(serve: Serve, sockets: Mapping[socket.socket, ssl.SSL
     loop = asyncio.get_running_loop()
     async with protocol_factory(serve) as make_protocol:
         servers = [
-            await loop.create_server(make_protocol, sock=listener, ssl=tls, backlog=_BACKLOG)
+            await loop.create_server(make_protocol, sock=listener, ssl=tls, backlog=BACKLOG)
             for listener, tls in sockets.items()
         ]
         try:

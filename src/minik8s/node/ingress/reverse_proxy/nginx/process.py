@@ -12,6 +12,7 @@ import tempfile
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process.log import get_logger
 from minik8s.node.ingress.reverse_proxy.nginx.directives import (
@@ -147,5 +148,5 @@ def _directory_with_socket() -> Iterator[tuple[Path, socket.socket]]:
         with short_path(directory / BALANCER_SOCKET) as path:
             listener.bind(path)
         (directory / BALANCER_SOCKET).chmod(0o666)
-        listener.listen(socket.SOMAXCONN)
+        listener.listen(BACKLOG)
         yield directory, listener
