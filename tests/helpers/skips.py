@@ -16,6 +16,7 @@ _EXPECTED = re.compile(
             "a kernel with WireGuard",
             # Tests for other users than root, and for other versions of Python.
             "root has all ids",
+            "root has cgroups",
             "root may listen anywhere",
             "root may delete everything",
             "this user may have all ports",
