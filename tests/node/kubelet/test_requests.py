@@ -1,6 +1,7 @@
 """What the kubelet's port answers, with a runtime that only remembers."""
 
 import asyncio
+import socket
 from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import Any
@@ -42,6 +43,21 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
     return CertificateAuthority(tmp_path_factory.mktemp("pki"))
 
 
+def make_server(pod: Pod | None, found: Mapping[str, PodView]) -> KubeletHttpServer:
+    async def allows(caller: AuthenticatedUser, _: Any) -> bool:
+        return caller.name == "allowed"
+
+    delegation, stats = SimpleNamespace(allows=allows), SimpleNamespace(routes=list)
+    return KubeletHttpServer(
+        cri=Runtime(found),  # type: ignore[arg-type]
+        find=lambda *_: pod,
+        pods=list,
+        access=KubeletAuthorizer(delegation, "n1"),  # type: ignore[arg-type]
+        stats=stats,  # type: ignore[arg-type]
+        clock=SystemClock(),
+    )
+
+
 def ask(
     authority: CertificateAuthority,
     path: str,
@@ -53,18 +69,7 @@ def ask(
     """What a user is answered. The API allows nothing but to the user `allowed`."""
 
     async def main() -> tuple[int, bytes]:
-        async def allows(caller: AuthenticatedUser, _: Any) -> bool:
-            return caller.name == "allowed"
-
-        delegation, stats = SimpleNamespace(allows=allows), SimpleNamespace(routes=list)
-        server = KubeletHttpServer(
-            cri=Runtime(found),  # type: ignore[arg-type]
-            find=lambda *_: pod,
-            pods=list,
-            access=KubeletAuthorizer(delegation, "n1"),  # type: ignore[arg-type]
-            stats=stats,  # type: ignore[arg-type]
-            clock=SystemClock(),
-        )
+        server = make_server(pod, found)
         port = free_port()
         identity = authority.issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"])
         runner = await server.start("127.0.0.1", port, server_context(identity))
@@ -151,3 +156,22 @@ def test_client_is_authorized_by_its_last_common_name_or_its_groups(authority, s
     ).sign(serialization.load_pem_private_key(authority.key_file.read_bytes(), None), hashes.SHA256())
     identity.cert_file.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
     assert ask(authority, "/healthz", user=identity)[0] == status
+
+
+@pytest.mark.parametrize("turns", range(1, 10))
+def test_server_that_is_cancelled_while_it_starts_frees_its_port(authority: CertificateAuthority, turns: int) -> None:
+    context = server_context(authority.issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"]))
+    port = free_port()
+
+    async def main() -> None:
+        start = asyncio.create_task(make_server(None, {}).start("127.0.0.1", port, context))
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        start.cancel()
+        await asyncio.wait([start])
+        if not start.cancelled():
+            await start.result().cleanup()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(("127.0.0.1", port)).close()
+
+    asyncio.run(main())

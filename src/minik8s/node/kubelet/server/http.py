@@ -3,6 +3,7 @@
 Logs are served here, streams by streams.py, metrics by stats.py. authorization.py authorizes requests.
 """
 
+import asyncio
 import os
 import ssl
 from collections.abc import AsyncIterator, Callable, Container, Mapping, Sequence
@@ -22,6 +23,7 @@ from minik8s.api.query import QueryOptions, RequestQuery
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.kubelet.logs.pod_logs import LogOptions, stream_log, stream_simulated_log
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
@@ -86,8 +88,13 @@ class KubeletHttpServer:
         app = (router or KubeletRouter()).add_server(context, self)
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5, max_line_size=LINE_BYTES_MAX)
         await runner.setup()
+        listening = asyncio.ensure_future(web.TCPSite(runner, host, port, ssl_context=context).start())
         try:
-            await web.TCPSite(runner, host, port, ssl_context=context).start()
+            await await_shielded(listening)  # Cancelled halfway, it would keep the port for good.
+        except asyncio.CancelledError:
+            await asyncio.wait([listening])
+            await runner.cleanup()
+            raise
         except OSError as error:
             await runner.cleanup()
             why = os.strerror(error.errno or 0)
