@@ -59,7 +59,7 @@ def interpreter_of_anyone() -> tuple[list[str], dict[str, str]] | None:
     line = [*AS_NOBODY, sys.executable, "-c"]
     if subprocess.run([*line, check], capture_output=True, cwd="/", env=environment).returncode:
         return None
-    return [*line, "from minik8s.cli.main import main; main()"], environment
+    return [*line, "from minik8s.cli.entry import run; run()"], environment
 
 
 class Cluster:
