@@ -14,7 +14,8 @@ from tests.helpers.thorough import IS_THOROUGH
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    if "cluster" in metafunc.fixturenames:
+    # A file's own fixture of that name would get this scope, and its cluster would stay until the last test of the run.
+    if "cluster" in metafunc.fixturenames and "cluster" not in vars(metafunc.module):
         given = metafunc.config.getoption("--store-endpoints")
         is_for_every = IS_THOROUGH or metafunc.definition.get_closest_marker("every_store")
         stores = [pytest.param("minik8s")]
