@@ -120,6 +120,8 @@ class NinePods:
             line = cluster.kubectl_line("exec", "-i", f"-n{pod[0]}", pod[-1], "--", "python3", "-c", _CLIENT)
             client = subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
             self._clients[pod] = cleanup.enter_context(client)
+            # After a minute without input, kubectl fails to pass on its end, and waits another minute for an answer.
+            cleanup.callback(client.kill)
         self._labelled: Sequence[str] = ()
         self._networks = {
             node: cleanup.enter_context(closing(NamespaceSockets(cluster.processes()[f"policy-{node}"].pid)))
