@@ -23,6 +23,7 @@ from minik8s.node.runtime.engines.process_records import write_process_identity
 from minik8s.store.backups.restore_member_data import create_from_backup
 from tests.cluster.backups.containers import PAUSE_ALL, record_container
 from tests.cluster.backups.saved_clusters import saved, volume
+from tests.helpers.main_thread import after_main_thread
 from tests.helpers.waiting import until
 
 
@@ -64,6 +65,21 @@ def all_paused(directory: Path) -> Iterator[None]:
         paused_containers(find_volume_users(directory, list(files), ()), files),
     ):
         yield
+
+
+def test_program_whose_main_thread_has_ended_is_paused_and_resumed(cluster_directory):
+    program = [sys.executable, "-Sc", after_main_thread("print(threading.get_native_id(), flush=True); os.read(0, 1)")]
+    (path := cluster_directory / "volumes/data").mkdir(parents=True)
+    home = record_container(cluster_directory, "data", path)
+    with subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as process:
+        try:
+            write_process_identity(home / "pid", Path(f"/proc/{process.pid}/stat").read_bytes())
+            thread = int(process.stdout.readline())
+            with all_paused(cluster_directory):
+                assert are_stopped([thread]) == [True]
+            assert are_stopped([thread]) == [False]
+        finally:
+            process.kill()
 
 
 def test_pod_is_paused_only_while_its_own_volumes_are_copied_and_all_are_restored(start, tmp_path):

@@ -2,10 +2,13 @@
 
 import os
 import socket
+import subprocess
+import sys
 from ipaddress import ip_address
 from pathlib import Path
 
 from minik8s.kit.linux.proc_files import ProcessStat, read_process_stat, read_tcp_sockets
+from tests.helpers.main_thread import after_main_thread
 
 
 def test_stat_describes_this_process():
@@ -13,6 +16,16 @@ def test_stat_describes_this_process():
     assert (stat.parent_pid, stat.session_id) == (os.getppid(), os.getsid(0))
     assert len(stat.argument_addresses) == len(Path("/proc/self/cmdline").read_bytes())
     assert not stat.has_ended
+
+
+def test_process_ends_only_with_its_last_thread():
+    program = [sys.executable, "-Sc", after_main_thread("print(flush=True); os.read(0, 1); os._exit(0)")]
+    with subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        assert not read_process_stat(process.pid).has_ended
+        process.stdin.close()
+        os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+        assert read_process_stat(process.pid).has_ended
 
 
 def test_name_of_the_command_may_look_like_fields():

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from minik8s.cluster.backups.volume_groups import MountingContainer
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.kit.linux.proc_files import ProcessStat, read_namespace_pids, read_process_stat
+from minik8s.kit.linux.proc_files import ProcessStat, read_mount_namespace, read_namespace_pids, read_process_stat
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.pause_file import PauseFile
@@ -132,7 +132,7 @@ class _ProcessTable:
                 stat = read_process_stat(pid)
                 self._children[stat.parent_pid].append(pid)
                 self._stats[pid] = stat
-                self._namespaces[pid] = str(Path(f"/proc/{pid}/ns/mnt").readlink())
+                self._namespaces[pid] = read_mount_namespace(pid)
 
     def processes_of(self, home: Path) -> list[ProcessIdentity]:
         """Return the processes of a container, with those of `kubectl exec`."""

@@ -30,8 +30,8 @@ class ProcessStat(NamedTuple):
 
     @property
     def has_ended(self) -> bool:
-        """Whether the process is a zombie, or gone."""
-        return self.state in ("", "Z", "X")
+        """Whether the process is gone, or a zombie. The state is that of its main thread, which others may outlive."""
+        return self.state in ("", "X") or (self.state == "Z" and int(self.fields[17]) <= 1)
 
     @property
     def parent_pid(self) -> int:
@@ -98,6 +98,25 @@ class TcpSocket(NamedTuple):
 def read_process_stat(pid: int | str) -> ProcessStat:
     """Reads the line of a process, of a thread, or of "self". Raises OSError."""
     return ProcessStat.parse(read_proc_file(f"/proc/{pid}/stat"))
+
+
+def find_living_thread(pid: int) -> int:
+    """Returns the number under which /proc shows the memory, files and namespaces of a process. Raises OSError.
+
+    That is its PID, unless its main thread has ended before others.
+    """
+    if read_process_stat(pid).state != "Z":
+        return pid
+    threads = (int(path.name) for path in Path(f"/proc/{pid}/task").iterdir())
+    return next((thread for thread in threads if thread != pid), pid)
+
+
+def read_mount_namespace(pid: int) -> str:
+    """Returns a name such as mnt:[4026531841]. Raises OSError, also for a process of another user."""
+    try:
+        return os.readlink(f"/proc/{pid}/ns/mnt")  # noqa: PTH115 (Path takes several times as long)
+    except OSError:
+        return os.readlink(f"/proc/{find_living_thread(pid)}/ns/mnt")  # noqa: PTH115
 
 
 def read_namespace_pids(pid: int | str) -> list[int]:

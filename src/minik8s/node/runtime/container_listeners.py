@@ -12,7 +12,7 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
 from minik8s.api.documents import Document
-from minik8s.kit.linux.proc_files import read_process_stat, read_tcp_sockets
+from minik8s.kit.linux.proc_files import find_living_thread, read_process_stat, read_tcp_sockets
 from minik8s.node.runtime.engines.container_processes import list_container_processes
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 
@@ -76,7 +76,7 @@ def _with_descendants(root_pid: int) -> list[int]:
 def _network_of(pid: int) -> int | None:
     """Identifies a network by the inode of its table, because only a process's owner may read /proc/PID/ns."""
     try:
-        return Path(f"/proc/{pid}/net/tcp").stat().st_ino
+        return Path(f"/proc/{find_living_thread(pid)}/net/tcp").stat().st_ino
     except OSError:  # The process has ended.
         return None
 
@@ -87,7 +87,7 @@ def _open_files(pids: list[int]) -> tuple[set[str], bool]:
     is_complete = True
     for pid in pids:
         try:
-            for link in Path(f"/proc/{pid}/fd").iterdir():
+            for link in Path(f"/proc/{find_living_thread(pid)}/fd").iterdir():
                 with suppress(FileNotFoundError):
                     files.add(str(link.readlink()))
         except PermissionError:
@@ -101,7 +101,7 @@ def _listening_sockets(pid: int) -> Iterator[tuple[str, int, str]]:
     """Yields the address, port and file name of each listener in the network of a process. Raises OSError."""
     tables = ("tcp", "tcp6") if Path("/proc/net/tcp6").exists() else ("tcp",)
     for table in tables:
-        for socket in read_tcp_sockets(Path(f"/proc/{pid}/net/{table}")):
+        for socket in read_tcp_sockets(Path(f"/proc/{find_living_thread(pid)}/net/{table}")):
             if socket.is_listening:
                 yield _address_text(socket.ip), socket.port, f"socket:[{socket.inode}]"
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.kit.linux.proc_files import read_process_stat
+from minik8s.kit.linux.proc_files import find_living_thread, read_process_stat
 from minik8s.kit.linux.system_calls import call_libc
 from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES, system_call_numbers
 
@@ -60,7 +60,7 @@ def mapped_bytes(pids: Sequence[int], device: int) -> int:
 
 def _measure(measure: Callable[[int], int], pid: int) -> int:
     with suppress(OSError):  # It has ended.
-        return measure(pid)
+        return measure(find_living_thread(pid))
     return 0
 
 

@@ -17,6 +17,7 @@ from minik8s.node.runtime.engines import memory_usage
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.memory_usage import is_above_limit
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.main_thread import after_main_thread
 from tests.helpers.namespaces import needs_user_namespaces
 from tests.helpers.waiting import until, wait_until
 from tests.node.runtime.process import OWN_PROCESSES, runtime_in_process
@@ -55,6 +56,26 @@ def test_only_a_container_above_its_current_limit_is_oom_killed(tmp_path: Path, 
             request = cri.UpdateContainerResourcesRequest(container_id=within, linux=limited(40).resources)
             await runtime.client._call(request)
             assert (await runtime.ended("uid-web", within)).reason == "OOMKilled"
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    "has_namespaces",
+    [pytest.param(True, marks=[needs_user_namespaces, pytest.mark.own_node]), False],
+    ids=["namespaces", "confined"],
+)
+def test_program_whose_main_thread_has_ended_is_oom_killed(tmp_path: Path, has_namespaces: bool, monkeypatch) -> None:
+    monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
+    options = EngineOptions(mount_namespaces=has_namespaces, allows_unconfined=True)
+    program = after_main_thread("data = b'x' * (60 << 20); time.sleep(1000)")
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path, options) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            above = await runtime.launch(sandbox, pod, "m", "python3", "-c", program, linux=limited(40))
+            assert (await runtime.ended("uid-web", above)).reason == "OOMKilled"
 
     asyncio.run(main())
 
@@ -206,6 +227,7 @@ def test_common_pages_count_once_if_a_process_ends_while_they_are_measured(monke
     # Two processes share 60 MiB, and the first has 20 MiB more for a moment. It ends before the last measurement.
     for measure, sizes_mib in (("resident", (80, 60)), ("proportional", (50, 30)), ("held", (30, 60))):
         monkeypatch.setattr(memory_usage, f"_{measure}_kib", lambda pid, sizes_mib=sizes_mib: sizes_mib[pid] * 1024)
+    monkeypatch.setattr(memory_usage, "find_living_thread", lambda pid: pid)
     assert not is_above_limit([0, 1], 70 * MIB)
 
 

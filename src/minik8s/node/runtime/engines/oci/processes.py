@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import reduce
 from operator import add
 
+from minik8s.kit.linux.proc_files import read_mount_namespace
 from minik8s.node.runtime.engines.container_processes import ContainerProcess, read_stat
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
 from minik8s.node.runtime.engines.kill import kill_processes, parent_pid
@@ -77,20 +78,20 @@ def _parents(pids: Iterable[int]) -> set[int]:
 
 def _pids_by_mount_namespace() -> dict[str, list[int]]:
     """Leaves out our own namespace: one of our processes may have got the PID of a container that has ended."""
-    own_namespace = _mount_namespace("self")
+    own_namespace = _mount_namespace(os.getpid())
     pids: dict[str, list[int]] = {}
     for entry in os.scandir("/proc"):
         if not own_namespace or not entry.name.isdigit():
             continue
-        namespace = _mount_namespace(entry.name)
+        namespace = _mount_namespace(int(entry.name))
         if namespace and namespace != own_namespace:
             pids.setdefault(namespace, []).append(int(entry.name))
     return pids
 
 
-def _mount_namespace(pid: int | str) -> str:
+def _mount_namespace(pid: int) -> str:
     """Returns "" if the process has ended, or belongs to another user."""
     try:
-        return os.readlink(f"/proc/{pid}/ns/mnt")  # noqa: PTH115 (Path takes several times as long)
+        return read_mount_namespace(pid)
     except OSError:
         return ""
