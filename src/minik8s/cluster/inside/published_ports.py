@@ -4,6 +4,7 @@ The machine's sockets are opened before the process leaves the machine's network
 """
 
 import os
+import resource
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
@@ -84,6 +85,8 @@ def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
             nothing = os.open(os.devnull, os.O_RDWR)
             for stream in range(3):  # Whoever reads the program's output waits until all have closed it.
                 os.dup2(nothing, stream)
+            _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+            resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # Each connection needs two files.
             asyncio.run(_relay_while_running(targets, program))
     finally:
         os._exit(0)
