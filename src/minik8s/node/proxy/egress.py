@@ -5,6 +5,7 @@ One address stands for the machine's own name servers (name_servers.py), and one
 """
 
 import asyncio
+import errno
 import socket
 from asyncio import sleep
 from collections.abc import Mapping
@@ -115,7 +116,12 @@ class EgressRelay:
     async def _follow_machine(self, names: NameServerRelay, catch_all: UdpEgressForwarder) -> None:
         """Follows the machine's name servers and address, which change with its network, until cancelled."""
         while True:
-            names.servers = self._broker.nameservers()
+            try:
+                names.servers = self._broker.nameservers()
+            except OSError as error:
+                if error.errno != errno.EMFILE:
+                    raise
+                log.warning("cannot ask for the machine's name servers; retrying", why=error.strerror)
             catch_all.refresh_servers()
             await sleep(_REFRESH_S)
 
