@@ -42,9 +42,9 @@ def workload(plural: str, path: str) -> Objects:
     return {f"{plural}/shop/db": {"metadata": {"namespace": "shop", "name": "db"}, "spec": spec}}
 
 
-def volume(path: str, *, tied: str = "", phase: str = "Bound") -> Objects:
+def volume(path: str, *, tied: str = "", phase: str = "Bound", claim: str = "db") -> Objects:
     metadata = {"name": "pv", "annotations": {"minik8s.io/node": tied}}
-    spec = {"hostPath": {"path": path}, "claimRef": {"namespace": "shop", "name": "db"}}
+    spec = {"hostPath": {"path": path}, "claimRef": {"namespace": "shop", "name": claim}}
     return {"persistentvolumes/pv": {"metadata": metadata, "spec": spec, "status": {"phase": phase}}}
 
 
@@ -142,3 +142,16 @@ def test_label_cannot_lead_a_pod_away_from_its_files(refusals):
     objects = writer("/first", "node-0", nodeSelector={"tier": "db", "own": "1"}) | node | other
     (found,) = refusals(objects, {"node_settings": [selected]}, node_settings=[PLAIN, selected])
     assert "taints and labels of node-0" in found
+
+
+@pytest.mark.parametrize(
+    ("claim", "tolerations", "count"),
+    [("data-db-0", [], 1), ("data-db-0", [{"operator": "Exists"}], 0), ("data-db-other-0", [], 0)],
+)
+def test_taint_cannot_part_a_statefulset_without_pods_from_its_claim(refusals, claim, tolerations, count):
+    template = {"spec": {"containers": [], "tolerations": tolerations}}
+    spec = {"replicas": 0, "template": template, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    statefulset = {"statefulsets/shop/db": {"metadata": {"namespace": "shop", "name": "db"}, "spec": spec}}
+    found = refusals(statefulset | volume("/new", tied="node-0", claim=claim), node_settings=[TAINTED, PLAIN])
+    assert len(found) == count
+    assert all("StatefulSet shop/db has its volume there" in refusal for refusal in found)

@@ -1,6 +1,7 @@
 """Lists who keeps files on the nodes of a cluster, also while it has no pod, and on which nodes it may run. Pure."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -56,7 +57,7 @@ def list_file_users(usage: FileUsage) -> list[FileUser]:
     volumes = {claim_of(volume): volume for volume in usage.volumes if phase_of(volume) == "Bound"}
     users = [FileUser(name="a pod", paths=usage.unknown_paths)]
     taken: set[tuple[str, Path | str]] = set()
-    for pod in _pods_first(usage):
+    for pod in _pods_first(usage, volumes):
         claims = [claim for claim in claims_of(pod) if claim in volumes]
         own_volumes = [volumes[claim] for claim in claims]
         paths = _written_paths(own_volumes, [pod])
@@ -118,15 +119,32 @@ def _may_run(user: FileUser, cluster: Cluster, node: str, unstated_labels: dict[
     return pod_matches_node(user.placement, msgspec.convert({"metadata": {"name": name, "labels": labels}}, Node))
 
 
-def _pods_first(usage: FileUsage) -> Iterator[Document]:
+def _pods_first(usage: FileUsage, bound_claims: Collection[str]) -> Iterator[Document]:
     """Yield the pods that have a node, each workload in the form of a pod, and then the other pods."""
     pods = [pod | {"kind": "pod"} for pod in usage.pods if is_active(pod)]
     yield from (pod for pod in pods if node_of(pod))
     for workload in usage.workloads:
         if not is_terminating(workload):
             metadata = workload["metadata"] | {"ownerReferences": [{"kind": workload["kind"], "controller": True}]}
-            yield {"kind": workload["kind"], "metadata": metadata, "spec": pod_spec(workload)}
+            for spec in _pod_specs(workload, bound_claims):
+                yield {"kind": workload["kind"], "metadata": metadata, "spec": spec}
     yield from (pod for pod in pods if not node_of(pod))
+
+
+def _pod_specs(workload: Document, bound_claims: Collection[str]) -> list[Document]:
+    """Return the spec of a workload's pods. A StatefulSet has one for each ordinal that has claims."""
+    spec = pod_spec(workload)
+    volumes_by_ordinal: dict[str, list[Document]] = defaultdict(list)
+    for template in workload["spec"].get("volumeClaimTemplates") or ():
+        volume = (template.get("metadata") or {}).get("name", "")
+        stem = f"{volume}-{name_of(workload)}-"
+        for claim in bound_claims:
+            ordinal = claim.removeprefix(f"{namespace_of(workload)}/{stem}")
+            if ordinal.isdigit():
+                source = {"claimName": stem + ordinal}
+                volumes_by_ordinal[ordinal].append({"name": volume, "persistentVolumeClaim": source})
+    shared = spec.get("volumes") or []
+    return [spec | {"volumes": [*shared, *own]} for own in volumes_by_ordinal.values()] or [spec]
 
 
 def _user_of(pod: Document, paths: list[Path], volumes: Sequence[Document]) -> FileUser:

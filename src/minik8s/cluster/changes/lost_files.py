@@ -24,7 +24,7 @@ def lost_file_refusals(stored: Cluster, wanted: Cluster, directory: Path, usage:
     """Return a refusal for each pod, workload or claim that would not find its files again."""
     change = _FileChange(stored, wanted, directory, usage)
     refusals = (next(change.refusals(user), "") for user in list_file_users(usage))
-    return [refusal for refusal in refusals if refusal]
+    return [refusal for refusal in dict.fromkeys(refusals) if refusal]  # A StatefulSet can be several users.
 
 
 def machine_path_of(path: Path, node: str, cluster: Cluster, directory: Path) -> Path:
