@@ -19,7 +19,7 @@ from minik8s.components.options.aggregation import (
 from minik8s.components.options.apiserver_operations import operations_flags, server_config_from_flags
 from minik8s.components.options.authentication import authentication_flags, build_authentication_config
 from minik8s.components.options.authorization import authorization_flags, build_authorization_config
-from minik8s.components.options.component import ComponentGroup, as_component_command, raise_open_files_limit
+from minik8s.components.options.component import ComponentGroup, as_component_command
 from minik8s.components.options.feature_gates import feature_gates_flag
 from minik8s.components.options.machine_route import current_machine_route, machine_route_flag
 from minik8s.components.options.option_types import FILE, PORT_OR_0, option_group
@@ -32,6 +32,7 @@ from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.net.proxies import settings_from_environment
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.kit.net.ip_ranges import parse_ranges

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import click
 
-from minik8s.components.options.component import as_component_command, raise_open_files_limit
+from minik8s.components.options.component import as_component_command
 from minik8s.components.options.option_types import PORT
 from minik8s.kit.process.live_flags import follow_flags
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.kit.rootless.socket_broker import SocketBroker

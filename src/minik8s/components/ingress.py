@@ -7,10 +7,11 @@ from typing import Any
 import click
 
 from minik8s.components.options.client import build_grpc_transport, client_flags
-from minik8s.components.options.component import as_component_command, leader_election_flags, raise_open_files_limit
+from minik8s.components.options.component import as_component_command, leader_election_flags
 from minik8s.components.options.machine_route import current_machine_route, machine_route_flag
 from minik8s.components.options.option_types import PORT, validate_ip_address
 from minik8s.kit.data import ids
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.client.client import Client

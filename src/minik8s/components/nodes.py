@@ -24,7 +24,7 @@ from minik8s.client.transport_grpc import GrpcTransport
 from minik8s.cluster.directory.certificates import SIMULATION_USER
 from minik8s.components import kubelet as kubelets_command
 from minik8s.components.options.client import build_grpc_transport, server_flag
-from minik8s.components.options.component import as_component_command, current_faults, raise_open_files_limit
+from minik8s.components.options.component import as_component_command, current_faults
 from minik8s.components.options.feature_gates import feature_gates_flag
 from minik8s.components.options.node import (
     allowed_unsafe_sysctls_flag,
@@ -45,6 +45,7 @@ from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.data import ids
 from minik8s.kit.net.ip_ranges import Network, parse_ranges
 from minik8s.kit.process.injected_faults import ProcessFaults
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.config import Config

@@ -10,13 +10,14 @@ import click
 import msgspec
 
 from minik8s.components.options.client import build_grpc_transport, client_flags
-from minik8s.components.options.component import as_component_command, raise_open_files_limit
+from minik8s.components.options.component import as_component_command
 from minik8s.components.options.feature_gates import feature_gates_flag
 from minik8s.components.options.option_types import PORT
 from minik8s.components.options.unsupported_flags import ComponentCommand
 from minik8s.kit.data import ids
 from minik8s.kit.net.canonical_address import split_host_port
 from minik8s.kit.process.live_flags import follow_flags
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.client.client import Client

@@ -8,13 +8,14 @@ from pathlib import Path
 
 import click
 
-from minik8s.components.options.component import as_component_command, current_faults, raise_open_files_limit
+from minik8s.components.options.component import as_component_command, current_faults
 from minik8s.components.options.etcd_flags import VARIABLES
 from minik8s.components.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.components.options.unsupported_flags import ComponentCommand
 from minik8s.kit.crypto.identity import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process.errors import StartError
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.time.clock import SystemClock
 lazy from minik8s.kit.crypto.tls_policy import TlsPolicy
 lazy from minik8s.kit.process.run import Component

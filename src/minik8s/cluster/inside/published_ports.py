@@ -4,7 +4,6 @@ The machine's sockets are opened before the process leaves the machine's network
 """
 
 import os
-import resource
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
@@ -15,6 +14,7 @@ lazy import asyncio
 
 from minik8s.kit.linux import system_calls
 from minik8s.kit.net.backlog import BACKLOG
+from minik8s.kit.process.open_files import raise_open_files_limit
 lazy from minik8s.kit.net.relay import connect_socket, relay_accepted_socket
 lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 
@@ -85,8 +85,7 @@ def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
             nothing = os.open(os.devnull, os.O_RDWR)
             for stream in range(3):  # Whoever reads the program's output waits until all have closed it.
                 os.dup2(nothing, stream)
-            _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-            resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # Each connection needs two files.
+            raise_open_files_limit()
             asyncio.run(_relay_while_running(targets, program))
     finally:
         os._exit(0)

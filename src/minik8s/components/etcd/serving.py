@@ -13,12 +13,12 @@ import msgspec
 from minik8s.components.etcd.log_outputs import configure_log
 from minik8s.components.etcd.member_config import member_config
 from minik8s.components.etcd.settings import EtcdSettings
-from minik8s.components.options.component import raise_open_files_limit
 from minik8s.components.store import tune_garbage_collector
 from minik8s.kit.data import ids
 from minik8s.kit.process import run
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.member import Config, Member
 

@@ -3,7 +3,6 @@
 import functools
 import gc
 import logging
-import resource
 import socket
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -229,12 +228,3 @@ def leader_election_flags(function: Callable[..., None]) -> Callable[..., None]:
         function(timing=timing, identity=identity, **flags)
 
     return _ELECTION_FLAGS(command)
-
-
-def raise_open_files_limit() -> None:
-    """Raises the limit of open files to the maximum.
-
-    The default is often 1024, and each connection needs one or two.
-    """
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
