@@ -1,7 +1,10 @@
 """Sockets of another process's network."""
 
 import contextlib
+import errno
 import socket
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -39,6 +42,22 @@ def test_broker_passes_address_already_in_use_on_to_the_client(gate: SocketBroke
     address = ("127.0.0.1", free_port())
     with gate.listen(socket.SOCK_DGRAM, address), pytest.raises(OSError, match="Address already in use"):
         gate.listen(socket.SOCK_DGRAM, address)
+
+
+def test_socket_that_finds_no_free_descriptor_is_an_error_of_the_system(gate: SocketBroker, tmp_path: Path) -> None:
+    program = """
+import array, os, pathlib, resource, socket, sys  # Otherwise, recv_fds would need a descriptor to import array.
+from minik8s.kit.rootless.socket_broker import SocketBroker
+os.chdir(sys.argv[1])
+broker = SocketBroker(pathlib.Path("gate"))
+os.close(last := os.dup(0))
+resource.setrlimit(resource.RLIMIT_NOFILE, (last + 1, last + 1))  # The request takes the only free one.
+try:
+    broker.create_socket(socket.SOCK_STREAM)
+except OSError as error:
+    sys.exit(error.errno)
+"""
+    assert subprocess.run([sys.executable, "-c", program, tmp_path], input=b"").returncode == errno.EMFILE
 
 
 def test_name_servers_have_the_number_of_their_link(

@@ -14,6 +14,7 @@ Each connection carries one request in JSON, and one response. A failure is answ
 """
 
 import contextlib
+import errno
 import json
 import os
 import selectors
@@ -89,6 +90,8 @@ class SocketBroker:
         with self._open_request_channel(request) as channel:
             data, descriptors, _, _ = socket.recv_fds(channel, _MESSAGE_BYTES_MAX, 1)
         _decode_response(data)
+        if not descriptors:  # The kernel drops one for which the receiver has no room.
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         descriptor = descriptors[0]
         os.set_inheritable(descriptor, False)
         return socket.socket(fileno=descriptor)
