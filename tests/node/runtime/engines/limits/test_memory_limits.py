@@ -15,6 +15,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.linux.proc_files import read_process_stat
 from minik8s.node.runtime.engines import memory_usage
 from minik8s.node.runtime.engines.engine import EngineOptions
+from minik8s.node.runtime.engines.limits import memory_limits
 from minik8s.node.runtime.engines.memory_usage import is_above_limit
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.main_thread import after_main_thread
@@ -154,6 +155,34 @@ def test_files_in_memory_count_once_for_their_writer_and_then_for_its_pod(tmp_pa
             assert (await runtime.status("uid-web", other)).state == "running"
             await runtime.client.update_sandbox(sandbox, limited(45).resources)
             assert (await runtime.ended("uid-web", other)).reason == "OOMKilled"
+
+    asyncio.run(main())
+
+
+@needs_user_namespaces
+@pytest.mark.own_node
+def test_files_beyond_the_limit_of_their_writer_do_not_kill_its_neighbour(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
+    monkeypatch.setattr(memory_limits, "LOOK_EVERY_S", 0.05)
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            script = "head -c 50M /dev/zero >/dev/shm/file; echo written; exec sleep 1000"
+            writer = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(0))
+            await until(lambda: "written" in runtime.log_text("web"))
+            neighbour = await runtime.launch(sandbox, pod, "other", "sleep", "1000", linux=limited(16))
+            # The lower limit stands for a write that is complete between two looks.
+            await runtime.client._call(
+                cri.UpdateContainerResourcesRequest(container_id=writer, linux=limited(16).resources)
+            )
+            assert (await runtime.ended("uid-web", writer)).reason == "OOMKilled"
+            await runtime.client.update_sandbox(sandbox, limited(32).resources)
+            # Its end shows that the containers have been measured.
+            above = await runtime.launch(sandbox, pod, "above", "python3", "-c", HOLDER, linux=limited(1))
+            await runtime.ended("uid-web", above)
+            assert (await runtime.status("uid-web", neighbour)).state == "running"
 
     asyncio.run(main())
 

@@ -2,7 +2,8 @@
 
 A cgroup charges such a file to the container that has written it, and to its pod for as long as it exists. Without a
 cgroup, only the size of each tmpfs is known. So all of it counts for the pod, and a container is charged for what a
-tmpfs has gained while no other container could write to it.
+tmpfs has gained while no other container could write to it. What a container has written beyond its limit, until it
+was killed, counts for nobody: a cgroup would have refused it.
 """
 
 import os
@@ -26,6 +27,8 @@ class _Tmpfs:
     device: int
     used_bytes: int = 0
     charges: dict[str, int] = field(default_factory=dict)
+    caps: dict[str, int] = field(default_factory=dict)  # the highest charges of the containers that are being killed
+    excess_bytes: int = 0  # what has been written beyond them
 
     def settle(self) -> None:
         """Charges the growth since the last call. Any container may have written the files that are gone."""
@@ -33,6 +36,10 @@ class _Tmpfs:
         growth_bytes = self.used_bytes - before_bytes
         if growth_bytes < 0 or len(self.charges) == 1:
             self.charges = {writer: max(0, size + growth_bytes) for writer, size in self.charges.items()}
+        for writer, cap_bytes in self.caps.items():
+            self.excess_bytes += max(0, self.charges[writer] - cap_bytes)
+            self.charges[writer] = min(self.charges[writer], cap_bytes)
+        self.excess_bytes = min(self.excess_bytes, self.used_bytes)
 
 
 class MemoryFiles:
@@ -65,11 +72,21 @@ class MemoryFiles:
         with self._lock:
             for tmpfs in self._settled(bundle):
                 tmpfs.charges.pop(bundle.id, None)
+                tmpfs.caps.pop(bundle.id, None)
             members = self._members.get(bundle.sandbox_id, set())
             members.discard(bundle.id)
             if not members:
                 self._members.pop(bundle.sandbox_id, None)
                 self._file_systems.pop(bundle.sandbox_id, None)
+
+    def cap(self, bundle: EngineContainerSpec) -> None:
+        """Counts no more than its limit for a container that is about to be killed."""
+        room_bytes = bundle.config.linux.resources.memory_limit_in_bytes
+        with self._lock:
+            for tmpfs in self._settled(bundle):
+                if bundle.id in tmpfs.charges:
+                    tmpfs.caps[bundle.id] = min(tmpfs.charges[bundle.id], room_bytes)
+                    room_bytes -= tmpfs.caps[bundle.id]
 
     def charges(self, bundle: EngineContainerSpec) -> dict[int, int]:
         """Returns the bytes that a container has written, by the devices on which it has any."""
@@ -77,9 +94,9 @@ class MemoryFiles:
             return {tmpfs.device: size for tmpfs in self._settled(bundle) if (size := tmpfs.charges.get(bundle.id))}
 
     def pod_bytes(self, bundle: EngineContainerSpec) -> int:
-        """Returns the size of all files in memory of a container's pod."""
+        """Returns the size of the files in memory that count for a container's pod."""
         with self._lock:
-            return sum(tmpfs.used_bytes for tmpfs in self._settled(bundle))
+            return sum(tmpfs.used_bytes - tmpfs.excess_bytes for tmpfs in self._settled(bundle))
 
     def _settled(self, bundle: EngineContainerSpec) -> list[_Tmpfs]:
         file_systems = list(self._file_systems.get(bundle.sandbox_id, {}).values())

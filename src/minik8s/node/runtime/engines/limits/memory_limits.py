@@ -116,6 +116,7 @@ class MemoryLimitWatcher:
         for bundle in containers:
             file_bytes = sum(self._files.charges(bundle).values())
             if _exceeds(pids.get(bundle.id, ()), file_bytes, bundle.config.linux.resources):
+                self._files.cap(bundle)
                 self._kill_for_memory(bundle)
             else:
                 pods[bundle.sandbox_id].append(bundle)
