@@ -12,6 +12,7 @@ from typing import Any
 from minik8s.api.documents import Document, status_of
 from minik8s.api.syntax.go_values import go_quote
 from minik8s.client.blocking.errors import CommandError
+from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kubectl.command_context import CommandContext
 from minik8s.kubectl.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.pod_selection import wait_for_pod
@@ -134,7 +135,8 @@ class PortForwarder:
         for host in hosts:
             url_host = f"[{host}]" if ":" in host else host
             try:
-                server = await asyncio.start_server(partial(self._forward_connection, remote), host, local)
+                forward = partial(self._forward_connection, remote)
+                server = await asyncio.start_server(forward, host, local, backlog=BACKLOG)
             except OSError as error:
                 reason = os.strerror(error.errno).lower() if error.errno else str(error)
                 errors[host] = f"unable to create listener: Error listen {url_host}:{local}: {reason}"
