@@ -10,6 +10,7 @@ import pytest
 
 from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.wire.cri import api_pb2 as cri
+from tests.helpers.main_thread import after_main_thread
 from tests.node.runtime.process import OWN_PROCESSES, running_runtime
 
 pytestmark = pytest.mark.long
@@ -72,6 +73,26 @@ def test_python_starts_silently_and_finds_nothing_of_an_editable_install(tmp_pat
             assert runtime.log_text("web") == "stdout F []\n"
 
     (tmp_path / "node").mkdir()
+    asyncio.run(main())
+
+
+def test_daemon_whose_main_thread_has_ended_ends_with_its_container_among_shared_processes(tmp_path: Path) -> None:
+    daemon = after_main_thread(
+        "import fcntl; fcntl.flock(file := open('/dev/shm/lock', 'w'), fcntl.LOCK_EX); open('/dev/shm/locked', 'w'); "
+        "time.sleep(1000)"
+    )
+    script = 'setsid python3 -c "$0" >/dev/null 2>&1 & until [ -e /dev/shm/locked ]; do sleep 0.1; done'
+    linux = with_security(namespace_options={"pid": "POD"})
+
+    async def main() -> None:
+        async with running_runtime(tmp_path, prefix=("unshare", "--user", "--map-root-user")) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            first = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, daemon, linux=linux)
+            await runtime.ended("uid-web", first)
+            second = await runtime.launch(sandbox, pod, "n", "flock", "-w30", "/dev/shm/lock", "true", linux=linux)
+            assert (await runtime.ended("uid-web", second)).exit_code == 0
+
     asyncio.run(main())
 
 

@@ -601,11 +601,12 @@ def _kill_processes_in(mount_namespace: int) -> None:
     count = -1
     while len(killed) > count:  # They may start further ones meanwhile.
         count = len(killed)
-        for process in Path("/proc").glob("[0-9]*"):
+        for thread in Path("/proc").glob("[0-9]*/task/*"):  # A main thread that has ended has no namespace.
             with suppress(OSError):
-                if (process / "ns/mnt").readlink() == name:
-                    os.kill(int(process.name), signal.SIGKILL)
-                    killed.add(process.name)
+                if (thread / "ns/mnt").readlink() == name:
+                    pid = thread.parents[1].name
+                    os.kill(int(pid), signal.SIGKILL)
+                    killed.add(pid)
 
 
 def _renumber_only_user(uid: int, gid: int) -> None:
