@@ -37,7 +37,7 @@ os.environ.setdefault("GOGC", "400")
 os.environ.pop("MINIK8S_ENGINE", None)
 os.environ.pop("PYTEST_ADDOPTS", None)
 
-pytest_plugins = ["tests.helpers.own_node", "tests.helpers.release_checks", "tests.helpers.root", "tests.helpers.skips"]
+pytest_plugins = [f"tests.helpers.{name}" for name in ("early_failures", "own_node", "release_checks", "root", "skips")]
 # By itself, pytest shows the values of a failed assertion only in test files.
 pytest.register_assert_rewrite("tests.node.disks.driver", "tests.testing.tools.rehearsal.command")
 
