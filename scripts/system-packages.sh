@@ -26,6 +26,7 @@ missing_packages() {
     has dig || echo bind9-dnsutils
     has newuidmap || echo uidmap
     has npm || echo npm
+    [ -d /etc/ssh ] || echo openssh-client
     [ "$option" != --no-browser ] || return 0
     has chromium || echo chromium
     has chromedriver || echo chromium-driver
