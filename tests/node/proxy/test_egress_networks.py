@@ -1,5 +1,7 @@
 """The way out of a rootless cluster, with one id and with many, on a network that stands for a machine's."""
 
+import asyncio
+import errno
 import functools
 import os
 import shutil
@@ -10,7 +12,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -25,6 +27,9 @@ from minik8s.cluster.processes.supervisor_state import (
     SupervisorPlan,
     read_state,
 )
+from minik8s.kit.net.relay import RelayConnection
+from minik8s.kit.process.listener import ConnectionTasks
+from minik8s.node.proxy.held_handshakes import HandshakeHolder
 from tests.e2e.harness import NOBODY, ROOT, granting_ids, interpreter_of_anyone
 from tests.helpers.programs import missing_programs
 from tests.helpers.waiting import wait_until
@@ -32,6 +37,8 @@ from tests.helpers.waiting import wait_until
 WORLD = "198.18.0.9"
 MACHINE = "10.5.253.2"  # for the cluster
 SILENT = "198.18.0.77"
+NO_HOST = "198.18.1.1"
+NO_NETWORK = "198.18.2.1"
 _SUPERVISE = "import runpy; runpy.run_module('minik8s.cluster.processes.supervisor', run_name='__main__')"
 # It has a way to the world, and anybody may ping.
 _MACHINE = f"""
@@ -42,6 +49,8 @@ ip address add {WORLD}/32 dev lo
 ip link set eth0 up
 ip link set wire up
 ip route add default via 198.18.0.1 src {WORLD}
+ip route add unreachable {NO_HOST}
+ip route add throw {NO_NETWORK}
 echo 0 2147483647 >/proc/sys/net/ipv4/ping_group_range
 echo ready
 exec sleep infinity
@@ -163,13 +172,13 @@ class Networks:
         return subprocess.run(line, capture_output=True, check=False).returncode == 0
 
 
-def plan(directory: Path) -> SupervisorPlan:
+def plan(directory: Path, link: str) -> SupervisorPlan:
     ports = {"egress": 7070, "egress/health": 7071}
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=0, network=4, ports=ports, engine="oci", is_rootless=True)
     gate = directory / "run/gate.sock"
     flags = {"gate": gate, "port": 7070, "health-port": 7071}
     flags["machine-address"] = cluster.machine_ip
-    flags["cluster-link"] = HOST
+    flags["cluster-link"] = link
     flags["nameserver"] = egress_link_addresses(cluster)[1]
     arguments = [f"--{name}={value}" for name, value in flags.items()]
     return SupervisorPlan(
@@ -182,7 +191,7 @@ def plan(directory: Path) -> SupervisorPlan:
 
 
 @contextmanager
-def networks(machine: int, directory: Path, *, has_ids: bool) -> Iterator[Networks]:
+def networks(machine: int, directory: Path, *, has_ids: bool, link: str = HOST) -> Iterator[Networks]:
     found = interpreter_of_anyone()
     if found is None:
         pytest.skip("no interpreter and packages here that another user can read")
@@ -196,7 +205,7 @@ def networks(machine: int, directory: Path, *, has_ids: bool) -> Iterator[Networ
     ) as supervisor:
         made = Networks(directory, supervisor.pid)
         assert supervisor.stdin
-        supervisor.stdin.write(msgspec.json.encode(plan(directory)))
+        supervisor.stdin.write(msgspec.json.encode(plan(directory, link)))
         supervisor.stdin.close()
         try:
             wait_until(lambda: supervisor.poll() is not None or made.first(), "the egress")
@@ -283,6 +292,44 @@ def test_closed_port_refuses_more_connections_than_are_held_at_once(machine: int
     with networks(machine, directory, has_ids=False) as made:
         wait_until(lambda: made.ask(socket.SOCK_STREAM) == b"you said hello", "the relay")
         call_in_network_namespace(made.keeper(), connect_often)
+
+
+@pytest.mark.usefixtures("_world")
+def test_connection_fails_for_the_same_reason_as_on_the_machine(machine: int, directory: Path) -> None:
+    def connect_to_each() -> list[int]:
+        errors = []
+        for ip in (WORLD, NO_HOST, NO_NETWORK):
+            with socket.socket() as client:
+                client.settimeout(30)
+                errors.append(client.connect_ex((ip, 9)))
+        return errors
+
+    with networks(machine, directory, has_ids=False) as made:
+        wait_until(lambda: made.ask(socket.SOCK_STREAM) == b"you said hello", "the relay")
+        for pid in (machine, made.keeper()):
+            errors = call_in_network_namespace(pid, connect_to_each)
+            assert errors == [errno.ECONNREFUSED, errno.EHOSTUNREACH, errno.ENETUNREACH]
+
+
+def test_silent_destination_is_tried_again_for_as_long_as_the_client_waits(machine: int, directory: Path) -> None:
+    failures = [TimeoutError(), OSError(errno.EHOSTUNREACH, "No route to host")]
+
+    async def fail(destination: tuple[str, int]) -> RelayConnection:
+        raise failures.pop(0)
+
+    async def connect_through_holder() -> int:
+        async with ConnectionTasks() as tasks:
+            with closing(HandshakeHolder(HOST, (MACHINE, 7070), fail, tasks)):
+                return await asyncio.to_thread(client.connect_ex, (SILENT, 9))
+
+    with (
+        networks(machine, directory, has_ids=False, link="") as made,
+        call_in_network_namespace(made.keeper(), socket.socket) as client,
+    ):
+        wait_until(made.may_ping, "the relay")
+        client.settimeout(30)
+        error = call_in_network_namespace(made.first(), lambda: asyncio.run(connect_through_holder()))
+    assert error == errno.EHOSTUNREACH
 
 
 def test_datagrams_for_the_machine_follow_it_to_another_network(machine: int, directory: Path) -> None:

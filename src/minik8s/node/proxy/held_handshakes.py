@@ -17,6 +17,7 @@ from typing import NamedTuple
 from minik8s.kit.net.relay import RelayConnection
 from minik8s.kit.netlink import nft_scripts
 from minik8s.kit.process.listener import ConnectionTasks
+from minik8s.node.proxy.icmp_messages import UNREACHABLE, report_unreachable
 from minik8s.node.proxy.sockets import Address
 
 _ACCEPTED = 0x6D380002
@@ -124,8 +125,10 @@ class HandshakeHolder:
     async def _answer(self, syn: HeldSyn) -> None:
         try:
             handshake = _Handshake(await self._connect(syn.destination), asyncio.Event())
-        except OSError:
-            self._release(syn, _REFUSED)
+        except TimeoutError:  # The client decides how long it waits. Its next SYN starts another attempt.
+            return
+        except OSError as error:
+            self._refuse(syn, error)
             return
         self._handshakes[syn.client, syn.destination] = handshake
         try:
@@ -135,6 +138,13 @@ class HandshakeHolder:
         finally:
             if not handshake.is_taken.is_set():
                 handshake.server.reset()
+
+    def _refuse(self, syn: HeldSyn, error: OSError) -> None:
+        """Lets the client fail with the reason, because a refusal would say that the destination is up."""
+        if error.errno in UNREACHABLE:
+            report_unreachable(syn.packet, error.errno, client_ip=syn.client[0], destination_ip=syn.destination[0])
+        else:
+            self._release(syn, _REFUSED)
 
     def _forget(self, syn: HeldSyn) -> None:
         del self._handshakes[syn.client, syn.destination]

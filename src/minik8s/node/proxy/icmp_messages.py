@@ -3,6 +3,7 @@
 They may be lost, as in networks.
 """
 
+import errno
 import socket
 import struct
 from contextlib import suppress
@@ -13,9 +14,11 @@ from minik8s.node.proxy.sockets import Address
 ECHO_REQUEST = bytes((8, 0))
 _ECHO_REPLY = bytes((0, 0))
 _PORT_UNREACHABLE = bytes((3, 3))
+UNREACHABLE = frozendict({errno.ENETUNREACH: bytes((3, 0)), errno.EHOSTUNREACH: bytes((3, 1))})  # by the client's error
 _BODY = slice(4, None)  # It follows them and the checksum.
 _IP_VERSION_AND_LENGTH = 0x45
 _IP_AND_UDP_HEADER_BYTES = 28
+_QUOTED_BYTES_MAX = 548  # RFC 1812
 
 
 def refuse(client: Address, destination: Address) -> None:
@@ -25,6 +28,13 @@ def refuse(client: Address, destination: Address) -> None:
     ip_header += socket.inet_aton(client[0]) + socket.inet_aton(destination[0])
     body = bytes(4) + ip_header + struct.pack("!HH4x", client[1], destination[1])
     _send(_PORT_UNREACHABLE, body, source_ip=destination[0], client_ip=client[0])
+
+
+def report_unreachable(packet: bytes, error_number: int, *, client_ip: str, destination_ip: str) -> None:
+    """Lets the socket that has sent an IP packet fail with one of the errors in UNREACHABLE."""
+    _send(
+        UNREACHABLE[error_number], bytes(4) + packet[:_QUOTED_BYTES_MAX], source_ip=destination_ip, client_ip=client_ip
+    )
 
 
 def answer_ping(request: bytes, *, client_ip: str, destination_ip: str) -> None:
