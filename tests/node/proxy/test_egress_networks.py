@@ -244,6 +244,25 @@ def test_packets_may_be_larger_than_a_frame(machine: int, directory: Path) -> No
         wait_until(lambda: made.may_ping(size=8001), "ping to be answered")
 
 
+def test_datagrams_reach_the_ports_outside_that_the_relay_has_inside(machine: int, directory: Path) -> None:
+    def open_socket(pid: int) -> socket.socket:
+        opened = call_in_network_namespace(pid, lambda: socket.socket(type=socket.SOCK_DGRAM))
+        opened.settimeout(10)
+        return opened
+
+    with networks(machine, directory, has_ids=False) as made:
+        wait_until(made.may_ping, "the relay")
+        _, *sockets = Path(f"/proc/{made.first()}/net/udp").read_text().splitlines()
+        ports = {int(line.split()[1].partition(":")[2], 16) for line in sockets}
+        assert len(ports) == 2  # for queries, and for all other datagrams
+        for port in ports:
+            with open_socket(machine) as server, open_socket(made.keeper()) as client:
+                server.bind((WORLD, port))
+                client.sendto(b"hello", (WORLD, port))
+                server.sendto(*server.recvfrom(100))
+                assert client.recvfrom(100) == (b"hello", (WORLD, port))
+
+
 def test_relay_probes_an_idle_destination(machine: int, directory: Path) -> None:
     def connect() -> socket.socket | None:
         with suppress(OSError):

@@ -119,9 +119,9 @@ def redirect() -> bytes:
     return _expression("redir", {1: REGISTER})
 
 
-def deliver_unchanged(family: str) -> bytes:
-    """Hands a packet to the transparent socket at the port in REGISTER."""
-    return _expression("tproxy", {1: FAMILIES[family], 3: REGISTER})
+def deliver_unchanged(family: str, port_register: int) -> bytes:
+    """Hands a packet to the transparent socket at the address in REGISTER and the port in `port_register`."""
+    return _expression("tproxy", {1: FAMILIES[family], 2: REGISTER, 3: port_register})
 
 
 def reject(family: str) -> bytes:

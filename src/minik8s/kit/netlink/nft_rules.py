@@ -121,8 +121,7 @@ class _RuleTranslator:
             self._load_port()
             self._emit(expressions.redirect())
         elif self._take("tproxy to"):
-            self._load_port()
-            self._emit(expressions.deliver_unchanged(self._family))
+            self._emit(expressions.deliver_unchanged(self._family, self._load_address_and_port()))
         else:
             return False
         return True
@@ -193,14 +192,22 @@ class _RuleTranslator:
             if self._load_fields() != [address_type]:
                 raise ValueError("the destination is no address")
             self._emit(expressions.change_destination(self._family, None))
-        elif destination := _DESTINATION.fullmatch(text := self._pop()):
-            address = address_type.pack(destination["ipv6"] or destination["ipv4"])
-            self._emit(expressions.load_constant(REGISTER, address))
-            self._emit(expressions.load_constant(port_register, types.PORT.pack(destination["port"])))
-            self._emit(expressions.change_destination(self._family, port_register))
+        elif self._words and _DESTINATION.fullmatch(self._words[0]):
+            self._emit(expressions.change_destination(self._family, self._load_address_and_port()))
         else:
-            self._emit(expressions.load_constant(REGISTER, address_type.pack(text)))
+            self._emit(expressions.load_constant(REGISTER, address_type.pack(self._pop())))
             self._emit(expressions.change_destination(self._family, None))
+
+    def _load_address_and_port(self) -> int:
+        """Loads `ADDRESS:PORT`. Returns the register of the port, which follows the address."""
+        destination = _DESTINATION.fullmatch(text := self._pop())
+        if destination is None:
+            raise ValueError(f"{text!r} is not ADDRESS:PORT")
+        address_type = _ADDRESS_TYPES[self._family]
+        port_register = REGISTER + address_type.size_bytes // 4
+        self._emit(expressions.load_constant(REGISTER, address_type.pack(destination["ipv6"] or destination["ipv4"])))
+        self._emit(expressions.load_constant(port_register, types.PORT.pack(destination["port"])))
+        return port_register
 
     def _load_port(self) -> None:
         text = self._pop()

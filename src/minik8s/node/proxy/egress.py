@@ -90,7 +90,8 @@ class EgressRelay:
         try:
             async with self._tasks, asyncio.TaskGroup() as group:
                 group.create_task(flows.run())
-                group.create_task(names.serve(OWN_NETWORK.listen(socket.SOCK_DGRAM, address)))
+                # At other addresses, this port stays free for the responses of hosts outside (udp_catch_all.py).
+                group.create_task(names.serve(OWN_NETWORK.listen(socket.SOCK_DGRAM, (self._nameserver, self._port))))
                 group.create_task(PingRelay(self._broker, self._machine).run())
                 listener = OWN_NETWORK.listen(socket.SOCK_STREAM, address)
                 with closing(ConnectionAcceptor(listener, self._relay_client, self._tasks)), self._hold_handshakes():

@@ -30,9 +30,10 @@ _RULES = """
 add chain ip minik8s datagrams {{ type filter hook prerouting priority mangle; }}
 flush chain ip minik8s datagrams
 {name_server_rule}
-add rule ip minik8s datagrams meta l4proto udp ct status ! dnat tproxy to :{port}
+add rule ip minik8s datagrams meta l4proto udp ct status ! dnat tproxy to {ip}:{port}
 """
 _NAME_SERVER_RULE = "add rule ip minik8s datagrams ip daddr {ip} udp dport 53 accept"
+_LISTENER_IP = "127.0.0.1"  # At all addresses, it would take its port from the sockets of all destinations.
 # From <linux/in.h>.
 _IP_TRANSPARENT = 19
 _IP_ORIGDSTADDR = 20  # makes each datagram come with a control message that has its original destination
@@ -111,7 +112,8 @@ class UdpEgressForwarder:
 
 def catching_rules(port: int, nameserver: str) -> str:
     """Returns the script that leads datagrams to the socket at `port`. `nameserver` may be ""."""
-    return _RULES.format(port=port, name_server_rule=_NAME_SERVER_RULE.format(ip=nameserver) if nameserver else "")
+    name_server_rule = _NAME_SERVER_RULE.format(ip=nameserver) if nameserver else ""
+    return _RULES.format(ip=_LISTENER_IP, port=port, name_server_rule=name_server_rule)
 
 
 def _open_listener() -> socket.socket:
@@ -119,7 +121,7 @@ def _open_listener() -> socket.socket:
     try:
         for option in (_IP_TRANSPARENT, _IP_ORIGDSTADDR):
             listener.setsockopt(socket.SOL_IP, option, 1)
-        listener.bind(("0.0.0.0", 0))  # noqa: S104 (of a network that only this cluster uses)
+        listener.bind((_LISTENER_IP, 0))
         listener.setblocking(False)
     except OSError:
         listener.close()
