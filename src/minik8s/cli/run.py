@@ -65,7 +65,7 @@ Examples:
     multiple=True,
     metavar="[[IP:]MACHINE_PORT:]PORT",
     callback=_parse_ports,
-    help="Lead a TCP port of this machine to PORT of the program's 127.0.0.1, as for a debugger. MACHINE_PORT is PORT "
+    help="Lead a TCP port of this machine to PORT of the program's localhost, as for a debugger. MACHINE_PORT is PORT "
     "by default, and IP is 127.0.0.1. Can be repeated.  [default: none]",
 )
 @click.argument("program", nargs=-1, required=True, metavar="-- COMMAND [ARGUMENT]...", type=click.UNPROCESSED)

@@ -53,7 +53,7 @@ def enter_cluster(
         user.restore()
     proxies = listen_for_proxies(environment) if holder else []
     on_machine = partial(SocketBroker(directory / BROKER_SOCKET).create_socket, socket.SOCK_STREAM)
-    targets |= {proxy.listener: RelayTarget(proxy.address, on_machine) for proxy in proxies}
+    targets |= {proxy.listener: RelayTarget(proxy.ips, proxy.port, on_machine) for proxy in proxies}
     if targets:
         published_ports.start_relay(targets)
     return {proxy.variable: proxy.url for proxy in proxies}

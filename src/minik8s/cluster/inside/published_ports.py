@@ -6,26 +6,32 @@ The machine's sockets are opened before the process leaves the machine's network
 import os
 import socket
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from ipaddress import IPv4Address
+from pathlib import Path
 from typing import NamedTuple
 lazy import asyncio
 
 from minik8s.kit.linux import system_calls
 from minik8s.kit.net.backlog import BACKLOG
+from minik8s.kit.net.carried_connections import CARRIED
 from minik8s.kit.process.open_files import raise_open_files_limit
-lazy from minik8s.kit.net.relay import connect_socket, relay_accepted_socket
+lazy from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepted_socket
 lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 
 _LOOPBACK_IP = "127.0.0.1"
+LOCALHOST_IPS = (
+    _LOOPBACK_IP,
+    "::1",
+)  # A server for `localhost` may listen at only one of them, as those of Node.js do.
 _PORT_MAX = 65535
 _CONNECT_TIMEOUT_S = 5.0
-_DRAIN_S = 2.0  # for the data that the program has sent just before its end
+_CHECK_EVERY_S = 0.2
 
 
 class ProgramPort(NamedTuple):
-    """An address of the machine, and the port of the program's 127.0.0.1 to which it leads."""
+    """An address of the machine, and the port of the program's localhost to which it leads."""
 
     ip: str
     port: int
@@ -38,7 +44,7 @@ class ProgramPort(NamedTuple):
 
     @property
     def relay_target(self) -> RelayTarget:
-        return RelayTarget((_LOOPBACK_IP, self.target))
+        return RelayTarget(LOCALHOST_IPS, self.target)
 
     @classmethod
     def parse(cls, text: str) -> ProgramPort:
@@ -58,10 +64,11 @@ class ProgramPort(NamedTuple):
 
 
 class RelayTarget(NamedTuple):
-    """The address to which a listener leads, and the source of sockets in the network of that address."""
+    """The addresses to which a listener leads, in the order of trying, and the source of sockets in their network."""
 
-    address: tuple[str, int]
-    create_socket: Callable[[], socket.socket] = socket.socket
+    ips: tuple[str, ...]
+    port: int
+    create_socket: Callable[[socket.AddressFamily], socket.socket] = socket.socket
 
 
 def open_listener(ip: str, port: int) -> socket.socket:
@@ -70,7 +77,7 @@ def open_listener(ip: str, port: int) -> socket.socket:
 
 
 def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
-    """Relay from listeners to their targets, until this process ends. Raises OSError.
+    """Relay from listeners to their targets, until this process and their connections end. Raises OSError.
 
     The relay is no child of this process, whose program might wait for all its children.
     """
@@ -80,15 +87,22 @@ def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
         os.waitpid(intermediate, 0)
         return
     try:
+        _drop_inherited_descriptors()
         if os.fork() == 0:
             os.setsid()  # The signals of the terminal are for the program.
-            nothing = os.open(os.devnull, os.O_RDWR)
-            for stream in range(3):  # Whoever reads the program's output waits until all have closed it.
-                os.dup2(nothing, stream)
             raise_open_files_limit()
             asyncio.run(_relay_while_running(targets, program))
     finally:
         os._exit(0)
+
+
+def _drop_inherited_descriptors() -> None:
+    """Let go of the program's pipes and locks, for which others wait. Python's own descriptors are not inheritable."""
+    nothing = os.open(os.devnull, os.O_RDWR)
+    for entry in Path("/proc/self/fd").iterdir():
+        with suppress(OSError):  # That of the listing is closed already.
+            if os.get_inheritable(descriptor := int(entry.name)):
+                os.dup2(nothing, descriptor)
 
 
 async def _relay_while_running(targets: Mapping[socket.socket, RelayTarget], program: int) -> None:
@@ -101,8 +115,20 @@ async def _relay_while_running(targets: Mapping[socket.socket, RelayTarget], pro
                 acceptors.enter_context(closing(ConnectionAcceptor(listener, partial(_relay, target), tasks)))
             await has_ended.wait()
         loop.remove_reader(program)
-        await asyncio.sleep(_DRAIN_S)
+        # A slow client may not have read all that the program has sent.
+        await tasks.wait(_CONNECT_TIMEOUT_S)
+        while CARRIED.open:  # noqa: ASYNC110 (connections signal their end to no one)
+            await asyncio.sleep(_CHECK_EVERY_S)
 
 
 async def _relay(target: RelayTarget, connection: socket.socket, client: object) -> None:
-    await relay_accepted_socket(connection, connect_socket(target.create_socket(), target.address, _CONNECT_TIMEOUT_S))
+    await relay_accepted_socket(connection, _connect(target))
+
+
+async def _connect(target: RelayTarget) -> RelayConnection:
+    """Connect to the first address that accepts. Raises OSError."""
+    for ip in target.ips:
+        with suppress(OSError):
+            connection = target.create_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
+            return await connect_socket(connection, (ip, target.port), _CONNECT_TIMEOUT_S)
+    raise ConnectionRefusedError(f"nothing accepts connections at port {target.port}")
