@@ -1,6 +1,5 @@
 """`minik8s run`: runs a program of this machine in the network of a cluster."""
 
-import os
 import re
 import sys
 from pathlib import Path
@@ -82,11 +81,12 @@ def command(
         if not is_running(directory):
             raise ClusterError(not_running_error(cluster.name, directory))
         kubeconfig = selecting_kubeconfig(cluster, directory, ClusterCertificates(cluster, directory / "pki"))
-        exceptions = program_setup.proxy_exceptions(cluster, directory, namespace, os.environ)
-        proxies = program_setup.enter_cluster(cluster, directory, namespace, ports, os.environ)
+        environment = program_start.user_environment()
+        exceptions = program_setup.proxy_exceptions(cluster, directory, namespace, environment)
+        proxies = program_setup.enter_cluster(cluster, directory, namespace, ports, environment)
         if not cluster.has_networks:
             click.echo("note: the cluster has no network of its own, so use addresses in place of names", err=True)
-    environment = os.environ | exceptions | proxies | {"KUBECONFIG": kubeconfig}
+    environment |= exceptions | proxies | {"KUBECONFIG": kubeconfig}
     if cluster.is_rootless:
         environment[enclosing_cluster.VARIABLE] = enclosing_cluster.variable_value(directory)
     try:

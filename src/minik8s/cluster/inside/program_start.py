@@ -48,6 +48,16 @@ def separate_mounts() -> None:
     kernel.mount("", "/", flags=kernel.MS_REC | kernel.MS_SLAVE)
 
 
+def user_environment() -> dict[str, str]:
+    """Return the environment without the LC_CTYPE that Python sets in the locale C (PEP 538). Raises OSError."""
+    environment = {name: value for name, value in os.environ.items() if name != "LC_CTYPE"}
+    for entry in Path("/proc/self/environ").read_bytes().split(b"\0"):
+        name, _, value = os.fsdecode(entry).partition("=")
+        if name == "LC_CTYPE":
+            environment[name] = value
+    return environment
+
+
 def execute(command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
     """Replace this process by a command. Raises OSError."""
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the command would inherit that.
