@@ -69,6 +69,13 @@ def test_name_servers_have_the_number_of_their_link(
     assert gate.nameservers() == ["192.0.2.53", "fe80::1%1"]
 
 
+def test_machine_without_name_servers_asks_itself(
+    gate: SocketBroker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("minik8s.kit.rootless.socket_broker.RESOLV_CONF", tmp_path / "missing")
+    assert gate.nameservers() == ["127.0.0.1"]
+
+
 def test_client_killed_before_its_request_leaves_the_broker_running(gate: SocketBroker, tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as killed:
         killed.connect(str(tmp_path / "gate"))

@@ -34,6 +34,7 @@ from minik8s.kit.rootless.port_owners import owner_at_all_addresses
 Address = tuple[str, int]
 
 RESOLV_CONF = Path("/etc/resolv.conf")
+_DEFAULT_NAMESERVERS = ("127.0.0.1",)  # as the C library, if that file names none
 _MESSAGE_BYTES_MAX = 4096
 _REQUEST_BYTES_MAX = 1 << 16  # The command of a program may name the directories of all nodes.
 
@@ -189,7 +190,7 @@ def _answer(channel: socket.socket, request: dict[str, Any]) -> None:
         channel.sendall(json.dumps({"owner": owner_at_all_addresses(*request["owner"])}).encode())
     elif "nameservers" in request:
         text = RESOLV_CONF.read_text(errors="replace") if RESOLV_CONF.exists() else ""
-        servers = [_with_numeric_scope(server) for server in resolv.parse(text).nameservers]
+        servers = [_with_numeric_scope(server) for server in resolv.parse(text).nameservers or _DEFAULT_NAMESERVERS]
         channel.sendall(json.dumps({"nameservers": servers}).encode())
     elif "process" in request:
         fields = read_process_stat(int(request["process"])).fields
