@@ -26,7 +26,7 @@ class Served:
         self.flows = UdpFlows(clock=self.clock, idle_s=10, flows_max=flows_max)
         self.address = (SERVICE_IP, free_port(SERVICE_IP))
         self.affinity_s = affinity_s
-        self._server = UdpServiceForwarder(
+        self.forwarder = UdpServiceForwarder(
             OWN_NETWORK.listen(socket.SOCK_DGRAM, self.address),
             EndpointBalancer(self._rule(endpoints), clock=self.clock),
             self.flows,
@@ -40,13 +40,13 @@ class Served:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._server.close()
+        self.forwarder.close()
         assert len(self.flows) == 0
         for client in self._clients:
             client.close()
 
     def lead_to(self, *endpoints: ServiceEndpoint) -> None:
-        self._server.update(self._rule(endpoints))
+        self.forwarder.update(self._rule(endpoints))
 
     def client(self) -> socket.socket:
         client = datagram_client(self.address)
@@ -72,6 +72,27 @@ def test_udp_datagram_of_maximum_size_is_proxied(run):
             with Served(a) as service:
                 text = random.Random(2).randbytes(65_507 - len(b"a "))
                 assert await exchange(service.client(), text) == b"a " + text
+
+    run(scenario)
+
+
+def test_burst_that_exceeds_a_default_buffer_is_carried_both_ways(run):
+    async def pass_burst(sender: socket.socket, address: tuple[str, int], receiver: socket.socket) -> None:
+        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+        for _ in range(400):
+            sender.sendto(b"metric", address)
+        async with asyncio.timeout(10):
+            for _ in range(400):
+                await asyncio.get_running_loop().sock_recv(receiver, 100)
+
+    async def scenario():
+        with OWN_NETWORK.listen(socket.SOCK_DGRAM, ("127.78.1.1", 0)) as server:
+            server.setblocking(False)
+            with Served(ServiceEndpoint(*server.getsockname())) as service:
+                client = service.client()
+                await pass_burst(client, service.address, server)
+                flow = service.flows.find(service.forwarder, client.getsockname())
+                await pass_burst(server, flow.socket.getsockname(), client)
 
     run(scenario)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from minik8s.kit.process.listener import ConnectionTasks
 from minik8s.node.proxy.sockets import Address
-from minik8s.node.proxy.udp_forwarding import DATAGRAM_BYTES_MAX
+from minik8s.node.proxy.udp_forwarding import DATAGRAM_BYTES_MAX, prepare_for_bursts
 
 _REQUESTS_MAX = 1024  # in progress; further ones are dropped, as in networks
 
@@ -29,7 +29,7 @@ async def serve_requests(
                 task.add_done_callback(requests.discard)
 
     with listener:
-        listener.setblocking(False)
+        prepare_for_bursts(listener)
         async with ConnectionTasks() as tasks:
             loop.add_reader(listener, receive)
             try:

@@ -20,7 +20,13 @@ from minik8s.node.proxy.icmp_messages import refuse
 from minik8s.node.proxy.machine_address import NO_MACHINE_ADDRESS, MachineAddress
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
-from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlows, UdpServiceForwarder
+from minik8s.node.proxy.udp_forwarding import (
+    BURST,
+    DATAGRAM_BYTES_MAX,
+    UdpFlows,
+    UdpServiceForwarder,
+    prepare_for_bursts,
+)
 
 log = get_logger(__name__)
 
@@ -122,7 +128,7 @@ def _open_listener() -> socket.socket:
         for option in (_IP_TRANSPARENT, _IP_ORIGDSTADDR):
             listener.setsockopt(socket.SOL_IP, option, 1)
         listener.bind((_LISTENER_IP, 0))
-        listener.setblocking(False)
+        prepare_for_bursts(listener)
     except OSError:
         listener.close()
         raise

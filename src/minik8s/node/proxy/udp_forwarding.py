@@ -24,6 +24,13 @@ IDLE_S = 120.0  # as the kernel's connection tracking keeps a UDP stream
 FLOWS_MAX = 4096  # of a whole proxy; each is an open file
 DATAGRAM_BYTES_MAX = 65_535
 BURST = 64  # datagrams of one socket before others are read
+_RECEIVE_BUFFER_BYTES = 4 << 20  # The kernel lowers it to the sysctl net.core.rmem_max.
+
+
+def prepare_for_bursts(connection: socket.socket) -> None:
+    """Makes a socket non-blocking, with room for the datagrams that arrive faster than this process forwards them."""
+    connection.setblocking(False)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
 
 
 class UdpFlow:
@@ -37,7 +44,7 @@ class UdpFlow:
         self.used_s = 0.0
         self.socket = server.network.create_socket(socket.SOCK_DGRAM)
         try:
-            self.socket.setblocking(False)
+            prepare_for_bursts(self.socket)
             port = endpoint.port
             if server.network is OWN_NETWORK and is_pod_or_service_address(endpoint.ip):
                 port = reachable_port(endpoint.ip, port)
@@ -123,7 +130,7 @@ class UdpServiceForwarder:
         self.network = network
         self.on_closed_port: Callable[[Address], None] = lambda client: None  # called if an endpoint refuses a datagram
         self._listener = listener
-        self._listener.setblocking(False)
+        prepare_for_bursts(self._listener)
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
 
     def update(self, rule: FrontendRule) -> None:
