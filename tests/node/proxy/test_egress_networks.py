@@ -29,7 +29,11 @@ from minik8s.cluster.processes.supervisor_state import (
 )
 from minik8s.kit.net.relay import RelayConnection
 from minik8s.kit.process.listener import ConnectionTasks
+from minik8s.kit.rootless.socket_broker import SocketBroker
+from minik8s.kit.time.clock import SystemClock
 from minik8s.node.proxy.held_handshakes import HandshakeHolder
+from minik8s.node.proxy.udp_catch_all import UdpEgressForwarder
+from minik8s.node.proxy.udp_forwarding import UdpFlows
 from tests.e2e.harness import NOBODY, ROOT, granting_ids, interpreter_of_anyone
 from tests.helpers.programs import missing_programs
 from tests.helpers.waiting import wait_until
@@ -261,6 +265,29 @@ def test_datagrams_reach_the_ports_outside_that_the_relay_has_inside(machine: in
                 client.sendto(b"hello", (WORLD, port))
                 server.sendto(*server.recvfrom(100))
                 assert client.recvfrom(100) == (b"hello", (WORLD, port))
+
+
+def test_flow_outlasts_the_closing_of_unused_destinations(machine: int, directory: Path) -> None:
+    async def respond_after_refresh() -> bytes:
+        loop = asyncio.get_running_loop()
+        broker = SocketBroker(directory / "run/gate.sock")
+        with closing(UdpEgressForwarder(UdpFlows(clock=SystemClock()), broker, clock=SystemClock())) as forwarder:
+            async with asyncio.timeout(10):
+                client.sendto(b"hello", (WORLD, 5060))
+                request, sender = await loop.sock_recvfrom(server, 100)
+                forwarder.refresh_servers()
+                server.sendto(request, sender)
+                return await loop.sock_recv(client, 100)
+
+    create_socket = functools.partial(socket.socket, type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    with (
+        networks(machine, directory, has_ids=False) as made,
+        call_in_network_namespace(machine, create_socket) as server,
+        call_in_network_namespace(made.keeper(), create_socket) as client,
+    ):
+        wait_until(made.may_ping, "the relay")
+        server.bind((WORLD, 5060))
+        assert call_in_network_namespace(made.first(), lambda: asyncio.run(respond_after_refresh())) == b"hello"
 
 
 def test_relay_probes_an_idle_destination(machine: int, directory: Path) -> None:

@@ -42,9 +42,14 @@ def answer_ping(request: bytes, *, client_ip: str, destination_ip: str) -> None:
     _send(_ECHO_REPLY, request[_BODY], source_ip=destination_ip, client_ip=client_ip)
 
 
-def _send(kind: bytes, body: bytes, *, source_ip: str, client_ip: str) -> None:
+def encode_message(kind: bytes, body: bytes) -> bytes:
+    """Returns a message with its checksum."""
     total = int.from_bytes(kind + body + bytes(len(body) % 2))
     checksum = -total % 0xFFFF if total else 0xFFFF  # RFC 1071
+    return kind + checksum.to_bytes(2) + body
+
+
+def _send(kind: bytes, body: bytes, *, source_ip: str, client_ip: str) -> None:
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as sender:
         sender.bind((source_ip, 0))
-        sender.sendto(kind + checksum.to_bytes(2) + body, socket.MSG_DONTWAIT, (client_ip, 0))
+        sender.sendto(encode_message(kind, body), socket.MSG_DONTWAIT, (client_ip, 0))
