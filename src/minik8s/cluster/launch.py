@@ -92,7 +92,7 @@ def start_cluster(
         if load_cluster(directory):
             adapt_to_place(directory)  # First, so that a failed start does not bring the old paths back.
         previous = load_cluster(directory)
-        if previous and not _keeps_live_settings(previous, settings):
+        if previous and (settings.node_settings or not _keeps_live_settings(previous, settings)):
             check_change(directory, settings)
         if previous and (converted := file_permissions.with_ignored_permissions(settings, previous, directory)):
             settings = converted

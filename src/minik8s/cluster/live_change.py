@@ -53,7 +53,8 @@ def change_running_cluster(
         report("completing a change that was interrupted")
     report_steps(steps, report)
     with closing(admin_api(stored, directory, keep_alive=True)) as api:
-        _LiveChange(directory, api, report, wait_s, settings).run(wanted)
+        restates = bool(settings.node_settings or stored.unfinished)
+        _LiveChange(directory, api, report, wait_s, settings, restates).run(wanted)
 
 
 def check_change(directory: Path, settings: RequestedSettings) -> ClusterChange:
@@ -74,10 +75,10 @@ def report_steps(steps: list[PartStep], report: Callable[[str], None]) -> None:
 
 
 def finish_node_objects(
-    api: RestClient, cluster: Cluster, directory: Path, wait_s: float, *, was_running: bool
+    api: RestClient, cluster: Cluster, directory: Path, wait_s: float, *, was_running: bool, restates: bool = True
 ) -> None:
     """Complete a change whose components run already. Raises StartupError, ClusterError, OSError."""
-    update = partial(update_nodes, api, cluster, was_running=was_running)
+    update = partial(update_nodes, api, cluster, was_running=was_running, restates=restates)
     _repeat_request(update, "the change of the Nodes", directory, wait_s)
     mark_change_finished(directory)
 
@@ -97,6 +98,7 @@ class _LiveChange:
     report: Callable[[str], None]
     wait_s: float
     settings: RequestedSettings
+    restates: bool  # whether the Nodes get back the stated labels and taints that clients have removed
 
     def run(self, wanted: LiveSettings) -> None:
         cluster = begin_live_change(self.directory, wanted)
@@ -134,7 +136,7 @@ class _LiveChange:
                 create = partial(self.api.create, NODES.path(), new_node(cluster, node))
                 _repeat_request(create, f"the Node {cluster.registered_name(node)}", self.directory, self.wait_s)
         update_components(with_known_members(cluster, self.directory), self.directory, self._wait)
-        finish_node_objects(self.api, cluster, self.directory, self.wait_s, was_running=True)
+        finish_node_objects(self.api, cluster, self.directory, self.wait_s, was_running=True, restates=self.restates)
 
     def _wait(self, is_reached: Callable[[], bool], description: str, required: Container[str] = ()) -> None:
         _wait(is_reached, description, self.directory, self.wait_s, required)

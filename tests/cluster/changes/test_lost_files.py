@@ -1,9 +1,13 @@
 """No change of a stopped cluster leaves a workload without its files. The files and the store's data are real."""
 
+import errno
 import json
-from collections.abc import Callable
+import os
+import shutil
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from minik8s.api.documents import Document
@@ -14,10 +18,14 @@ from minik8s.kit.linux.node_mounts import NodeMount
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.state.state_machine import StoreStateMachine
 from tests.cluster.factories import recorded, wanted
-from tests.helpers.factories import pod_document
+from tests.helpers.factories import node_document, pod_document
 
 PLAIN = NodeSettings()
 TAINTED = NodeSettings(taints=[NodeTaint(key="control-plane", effect="NoSchedule")])
+AVOIDED = NodeSettings(taints=[NodeTaint(key="old", effect="PreferNoSchedule")])
+DB = NodeSettings(labels={"tier": "db"})
+IS_DB = {"matchExpressions": [{"key": "tier", "operator": "In", "values": ["db"]}]}
+PREFERS_DB = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": IS_DB}]}}
 CLAIM = {"persistentVolumeClaim": {"claimName": "db"}}
 UNMOUNT = {"unmounted_paths": ["/mnt"]}
 
@@ -29,7 +37,8 @@ def writer(
     volume: str | Document, node: str = "", *, owner: str = "ReplicaSet", is_read_only: bool = False, **spec: object
 ) -> Objects:
     source = {"hostPath": {"path": volume}} if isinstance(volume, str) else volume
-    metadata = {"namespace": "shop", "ownerReferences": [{"kind": owner, "controller": True}] if owner else []}
+    owners = [{"kind": owner, "name": "db-5d8f", "controller": True}] if owner else []
+    metadata = {"namespace": "shop", "ownerReferences": owners}
     container = {"volumeMounts": [{"name": "data", "mountPath": "/data", "readOnly": is_read_only}]}
     spec |= {"nodeName": node, "volumes": [{"name": "data", **source}]}
     return {"pods/shop/db": pod_document("db", metadata=metadata, container=container, spec=spec)}
@@ -71,6 +80,7 @@ def refusals(tmp_path: Path) -> Refusals:
             text = value if isinstance(value, bytes) else json.dumps(value).encode()
             machine.space.mvcc.put(f"/registry/{key}".encode(), text, 0)
         machine.space.mvcc.commit()
+        shutil.rmtree(directory / "store-0", ignore_errors=True)
         write_member_data(machine, directory / "store-0")
         before = set(directory.rglob("*"))
         found = preview_change(directory, wanted(**flags)).refusals
@@ -155,3 +165,101 @@ def test_taint_cannot_part_a_statefulset_without_pods_from_its_claim(refusals, c
     found = refusals(statefulset | volume("/new", tied="node-0", claim=claim), node_settings=[TAINTED, PLAIN])
     assert len(found) == count
     assert all("StatefulSet shop/db has its volume there" in refusal for refusal in found)
+
+
+def stored_node(name: str, taints: Sequence[NodeTaint] = ()) -> Objects:
+    spec = {"taints": msgspec.to_builtins(taints)}
+    return {f"minions/{name}": node_document(name, spec=spec)}
+
+
+@pytest.mark.parametrize(
+    ("objects", "before", "after", "rival"),
+    [
+        (writer("/second", "node-1"), [TAINTED, PLAIN], [PLAIN, PLAIN], "node-0"),
+        (workload("deployments", "/second"), [TAINTED, PLAIN], [PLAIN, PLAIN], "node-0"),
+        (writer("/second", "node-1", nodeSelector=DB.labels), [PLAIN, DB], [DB, DB], "node-0"),
+        (writer("/first", "node-0", nodeSelector=DB.labels), [PLAIN, PLAIN], [PLAIN, DB], "node-1"),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [AVOIDED, PLAIN], "node-1"),
+        (writer("/first", "node-0", affinity=PREFERS_DB), [PLAIN, PLAIN], [PLAIN, PLAIN, DB], "node-2"),
+        (writer("/first", "node-0", nodeSelector=DB.labels), [DB, PLAIN], [DB, DB], ""),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [PLAIN, PLAIN, DB], ""),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [AVOIDED, AVOIDED], ""),
+        (writer("/second", "node-1"), [PLAIN, PLAIN], [DB, PLAIN], ""),
+        (writer("/second", "node-1", affinity=PREFERS_DB), [TAINTED, DB], [PLAIN, DB], ""),
+        (writer("/second", "node-1", owner="DaemonSet"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
+        (writer("/mnt", "node-1"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
+        (writer(CLAIM, "node-1") | volume("/second", tied="node-1"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
+    ],
+)
+def test_no_other_node_can_become_the_first_choice_of_a_pod_with_files(refusals, objects, before, after, rival):
+    found = refusals(objects, {"node_settings": before}, node_settings=after)
+    assert [f"the next pod would go to {rival}" in refusal for refusal in found] == [True] * bool(rival)
+
+
+@pytest.mark.parametrize(("path", "count"), [("/first", 1), ("/new", 0), ("/mnt", 0)])
+def test_only_node_of_a_pod_stays_open_to_it_if_it_has_files_there(refusals, path, count):
+    objects = writer(path, "node-0", nodeSelector=DB.labels)
+    assert len(refusals(objects, {"node_settings": [DB]}, node_settings=[PLAIN, PLAIN])) == count
+
+
+def test_file_cannot_bring_back_a_taint_that_a_client_has_removed_for_a_pod(refusals):
+    objects = writer("/first", "node-0") | stored_node("node-0")
+    (found,) = refusals(objects, {"node_settings": [TAINTED]}, node_settings=[TAINTED, PLAIN])
+    assert "taints and labels of node-0" in found
+    assert refusals(objects, {"node_settings": [TAINTED]}, nodes=3) == []
+
+
+@pytest.mark.parametrize(("key", "count"), [("control-plane", 0), ("node.kubernetes.io/unschedulable", 1)])
+def test_file_can_state_a_taint_that_a_client_has_set_for_good(refusals, key, count):
+    objects = writer("/first", "node-0") | stored_node("node-0", taints=[NodeTaint(key=key, effect="NoSchedule")])
+    assert len(refusals(objects, node_settings=[TAINTED, PLAIN])) == count
+
+
+@pytest.mark.parametrize("pods", [writer(CLAIM, "node-0"), {}], ids=["with a pod", "without"])
+def test_label_cannot_lead_a_volume_away_from_its_files(refusals, pods):
+    objects = volume("/first")
+    objects["persistentvolumes/pv"]["spec"]["nodeAffinity"] = {"required": {"nodeSelectorTerms": [IS_DB]}}
+    (found,) = refusals(objects | pods, {"node_settings": [DB]}, node_settings=[PLAIN, DB])
+    assert "taints and labels of node-0" in found
+    assert refusals(objects | pods, {"node_settings": [DB]}, node_settings=[DB, DB]) == []
+
+
+@pytest.mark.parametrize("has_pod", [True, False])
+@pytest.mark.parametrize(("effect", "count"), [("NoSchedule", 0), ("NoExecute", 1)])
+def test_only_an_evicting_taint_stops_a_workload_that_names_its_node(refusals, has_pod, effect, count):
+    objects = workload("deployments", "/first")
+    objects["deployments/shop/db"]["spec"]["template"]["spec"]["nodeName"] = "node-0"
+    if has_pod:
+        objects |= writer("/first", "node-0")
+    tainted = NodeSettings(taints=[NodeTaint(key="gpu", effect=effect)])
+    found = refusals(objects, node_settings=[tainted, PLAIN])
+    assert any("could not start again" in refusal for refusal in found) == bool(found) == bool(count)
+
+
+def test_workload_that_is_being_deleted_needs_no_files(refusals):
+    objects = workload("deployments", "/mnt")
+    objects["deployments/shop/db"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    assert refusals(objects, **UNMOUNT) == []
+
+
+def test_pod_needs_a_node_that_has_all_its_volumes(refusals):
+    objects = writer(CLAIM, "node-0") | volume("/new", tied="node-0")
+    (wide,) = volume("/new", tied="node-0,node-1", claim="logs").values()
+    objects["pods/shop/db"]["spec"]["volumes"].append({"name": "logs", "persistentVolumeClaim": {"claimName": "logs"}})
+    (found,) = refusals(objects | {"persistentvolumes/wide": wide}, node_settings=[TAINTED, PLAIN])
+    assert "has its volume there" in found
+
+
+def test_directory_that_its_owner_cannot_read_counts_as_files(refusals, tmp_path, monkeypatch):
+    closed = tmp_path / "a/volumes/host-paths-node-1/closed/db"
+    closed.mkdir(parents=True)
+    scandir = os.scandir
+
+    def scan_as_another_user(path: str) -> object:
+        if path == str(closed):
+            raise PermissionError(errno.EACCES, "Permission denied", path)
+        return scandir(path)
+
+    monkeypatch.setattr(os, "scandir", scan_as_another_user)
+    (found,) = refusals(writer("/closed", "node-1"), nodes=1)
+    assert "node node-1 cannot be removed" in found

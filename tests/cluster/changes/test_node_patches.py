@@ -21,6 +21,16 @@ def test_patch_changes_only_what_a_file_has_stated():
     }
 
 
+def test_change_by_flags_restores_nothing_that_a_client_has_removed():
+    bare = node_document(metadata={"resourceVersion": "7", "labels": {"a": "own"}})
+    assert node_patch(bare, [OLD, OLD], OLD, restates=False) is None
+    more = NodeSettings(labels=OLD.labels | {"c": "1"}, taints=OLD.taints)
+    assert node_patch(bare, [OLD, more], more, restates=False) == {
+        "metadata": {"resourceVersion": "7", "labels": {"c": "1"}},
+        "spec": {"taints": []},
+    }
+
+
 def test_stated_zone_is_not_final_before_the_cloud_has_initialized_the_node():
     zoned = NodeSettings(labels={"topology.kubernetes.io/zone": "north"})
     node = new_node(recorded(node_settings=[zoned]), "node-0")

@@ -1,4 +1,4 @@
-"""Lists who keeps files on the nodes of a cluster, also while it has no pod, and on which nodes it may run. Pure."""
+"""Lists who keeps files on the nodes of a cluster, also while it has no pod, and what it asks of a node. Pure."""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -6,27 +6,22 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.api.core_v1 import Node, PodSpec, Taint
+from minik8s.api.core_v1 import NodeSelector, PodSpec
 from minik8s.api.documents import (
     Document,
     annotations_of,
     controller_of,
     is_active,
     is_terminating,
-    labels_of,
     name_of,
     namespace_of,
     node_of,
     phase_of,
 )
-from minik8s.api.nodes.node_selectors import pod_matches_node
-from minik8s.api.nodes.taints import tolerates
 from minik8s.api.volumes.host_path_ties import HOST_KEYS, TIED_NODE
 from minik8s.cluster.conversion.used_paths import claim_of, claims_of, pod_spec, used_paths
-from minik8s.cluster.directory.cluster import Cluster
 
 MIRROR = "kubernetes.io/config.mirror"
-_LABELS_OF_MACHINE = ("kubernetes.io/os", "kubernetes.io/arch")
 _PLACEMENT_FIELDS = ("nodeSelector", "affinity", "tolerations")
 
 
@@ -39,6 +34,7 @@ class FileUsage(msgspec.Struct, frozen=True, kw_only=True):
     volumes: Sequence[Document] = ()
     workloads: Sequence[Document] = ()  # each with its `kind`
     unknown_paths: Sequence[Path] = ()  # If the objects cannot be read, any pod may write to these.
+    restates_nodes: bool = False  # whether the change also restores the stated labels and taints that a Node lacks
 
 
 class FileUser(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,6 +43,7 @@ class FileUser(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     paths: Sequence[Path]  # the paths of its node to which it writes
     volume_nodes: frozenset[str] | None = None  # the Nodes that have all its volumes; None: any
+    volume_selectors: Sequence[NodeSelector] = ()  # the affinities of its volumes, which may select by any label
     node: str = ""  # the Node that it runs on
     can_move: bool = True  # whether it gets a pod on another node if its own is closed to it
     placement: PodSpec | None = None  # None: it may run on any node
@@ -64,27 +61,12 @@ def list_file_users(usage: FileUsage) -> list[FileUser]:
         things: set[tuple[str, Path | str]] = {(namespace_of(pod), path) for path in paths}
         things.update(("", claim) for claim in claims)
         if things and (node_of(pod) or not things <= taken):
-            users.append(_user_of(pod, paths, own_volumes))
+            users.append(_user_of(pod, paths, own_volumes, usage.workloads))
         taken |= things
     for claim, volume in volumes.items():
         if ("", claim) not in taken:
-            paths = _written_paths([volume], [])
-            users.append(FileUser(name=f"the PVC {claim}", paths=paths, volume_nodes=_volume_nodes([volume])))
+            users.append(_volume_user(f"the PVC {claim}", _written_paths([volume], []), [volume]))
     return [user for user in users if user.paths or user.volume_nodes]
-
-
-def open_nodes(user: FileUser, cluster: Cluster, stored: Cluster, nodes: Sequence[Document]) -> list[str]:
-    """Return the `node_names` of `cluster` on which a new pod may run. `nodes` have the labels of `stored`."""
-    labels = {name_of(node): labels_of(node) for node in nodes}
-    of_machine = {key: value for node in nodes for key, value in labels_of(node).items() if key in _LABELS_OF_MACHINE}
-    names = []
-    for node, name in zip(cluster.node_names, cluster.registered_names, strict=True):
-        stated_before = stored.settings_of(node).labels
-        kept = {key: value for key, value in labels.get(name, of_machine).items() if key not in stated_before}
-        has_volumes = user.volume_nodes is None or name in user.volume_nodes
-        if has_volumes and _may_run(user, cluster, node, kept):
-            names.append(node)
-    return names
 
 
 def is_evicted(pod: Document) -> bool:
@@ -95,7 +77,7 @@ def is_evicted(pod: Document) -> bool:
 
 def nodes_of_volume(volume: Document) -> set[str]:
     """Return the names of the nodes to which a PersistentVolume is confined."""
-    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
+    required = _required_affinity(volume)
     nodes: set[str] = set()
     for term in required.get("nodeSelectorTerms") or ():
         for expression in [*(term.get("matchExpressions") or []), *(term.get("matchFields") or [])]:
@@ -104,19 +86,6 @@ def nodes_of_volume(volume: Document) -> set[str]:
     if not required and (tied := annotations_of(volume).get(TIED_NODE)):
         nodes.update(tied.split(","))
     return nodes
-
-
-def _may_run(user: FileUser, cluster: Cluster, node: str, unstated_labels: dict[str, str]) -> bool:
-    if user.placement is None:
-        return True
-    settings, name = cluster.settings_of(node), cluster.registered_name(node)
-    tolerations = user.placement.tolerations or []
-    for stated in settings.taints:
-        taint = Taint(key=stated.key, value=stated.value, effect=stated.effect)
-        if taint.effect != "PreferNoSchedule" and not any(tolerates(toleration, taint) for toleration in tolerations):
-            return False
-    labels = {"kubernetes.io/hostname": name} | unstated_labels | settings.labels
-    return pod_matches_node(user.placement, msgspec.convert({"metadata": {"name": name, "labels": labels}}, Node))
 
 
 def _pods_first(usage: FileUsage, bound_claims: Collection[str]) -> Iterator[Document]:
@@ -147,16 +116,34 @@ def _pod_specs(workload: Document, bound_claims: Collection[str]) -> list[Docume
     return [spec | {"volumes": [*shared, *own]} for own in volumes_by_ordinal.values()] or [spec]
 
 
-def _user_of(pod: Document, paths: list[Path], volumes: Sequence[Document]) -> FileUser:
+def _user_of(pod: Document, paths: list[Path], volumes: Sequence[Document], workloads: Sequence[Document]) -> FileUser:
     placement = {field: pod["spec"][field] for field in _PLACEMENT_FIELDS if field in pod["spec"]}
-    return FileUser(
-        name=f"{pod['kind']} {namespace_of(pod)}/{name_of(pod)}",
-        paths=paths,
-        volume_nodes=_volume_nodes(volumes),
+    if node_of(pod) and (pod["kind"] != "pod" or any(_gives_node_to(workload, pod) for workload in workloads)):
+        placement["nodeName"] = node_of(pod)
+    return msgspec.structs.replace(
+        _volume_user(f"{pod['kind']} {namespace_of(pod)}/{name_of(pod)}", paths, volumes),
         node=node_of(pod),
         can_move=is_evicted(pod) and controller_of(pod) is not None,
         placement=msgspec.convert(placement | {"containers": []}, PodSpec),
     )
+
+
+def _gives_node_to(workload: Document, pod: Document) -> bool:
+    """Whether a pod is of a workload whose template has its `nodeName`."""
+    if namespace_of(workload) != namespace_of(pod) or pod_spec(workload).get("nodeName") != node_of(pod):
+        return False
+    owner = controller_of(pod)
+    # A Deployment's ReplicaSet and a CronJob's Job have its name and one suffix.
+    return owner is not None and name_of(workload) in (owner["name"], owner["name"].rpartition("-")[0])
+
+
+def _volume_user(name: str, paths: list[Path], volumes: Sequence[Document]) -> FileUser:
+    selectors = [msgspec.convert(required, NodeSelector) for required in map(_required_affinity, volumes) if required]
+    return FileUser(name=name, paths=paths, volume_nodes=_volume_nodes(volumes), volume_selectors=selectors)
+
+
+def _required_affinity(volume: Document) -> Document:
+    return (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
 
 
 def _written_paths(volumes: Sequence[Document], pods: Sequence[Document]) -> list[Path]:

@@ -4,11 +4,13 @@ This holds for a stopped cluster, too, and for a workload that has no pod at pre
 directory makes a new one, and then taking the change back no longer helps.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.cluster.changes.file_users import FileUsage, FileUser, list_file_users, open_nodes
+from minik8s.api.core_v1 import Node
+from minik8s.cluster.changes.file_users import FileUsage, FileUser, list_file_users
+from minik8s.cluster.changes.node_choice import NodeRank, foresee_nodes, rank_open_nodes
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import without_run_link
@@ -18,11 +20,12 @@ _KEEP_NODE_OPEN = (
     "First let it stay on that node, with a toleration or another selector. Among several nodes, the role "
     "control-plane has a taint: to avoid it, give the node the role worker, or an InitConfiguration with `taints: []`"
 )
+_SELECT_NODE = "First give it the nodeSelector kubernetes.io/hostname"
 
 
 def lost_file_refusals(stored: Cluster, wanted: Cluster, directory: Path, usage: FileUsage) -> list[str]:
     """Return a refusal for each pod, workload or claim that would not find its files again."""
-    change = _FileChange(stored, wanted, directory, usage)
+    change = _FileChange(stored, wanted, directory, usage, *foresee_nodes(stored, wanted, usage))
     refusals = (next(change.refusals(user), "") for user in list_file_users(usage))
     return [refusal for refusal in dict.fromkeys(refusals) if refusal]  # A StatefulSet can be several users.
 
@@ -43,10 +46,12 @@ class _FileChange:
     wanted: Cluster
     directory: Path
     usage: FileUsage
+    nodes_before: dict[str, Node]
+    nodes_after: dict[str, Node]
 
     def refusals(self, user: FileUser) -> Iterator[str]:
-        before = open_nodes(user, self.stored, self.stored, self.usage.nodes)
-        after = open_nodes(user, self.wanted, self.stored, self.usage.nodes)
+        before = rank_open_nodes(user, self.nodes_before)
+        after = rank_open_nodes(user, self.nodes_after)
         names = zip(self.stored.node_names, self.stored.registered_names, strict=True)
         for node in [node for node, name in names if name == user.node] if user.node else before:
             name = self.stored.registered_name(node)
@@ -55,15 +60,23 @@ class _FileChange:
                     yield f"node {name} cannot be removed: {loss}. {_KEEP_FILES}"
             elif user.can_move and node in before and node not in after:
                 closing = f"the taints and labels of {name} cannot change"
-                if user.volume_nodes and not after:
+                if not after and (user.volume_nodes or self._has_own_files(user, node)):
                     yield f"{closing}: {user.name} has its volume there, and could not start again. {_KEEP_NODE_OPEN}"
                 for loss in self._losses(user, node, after):
                     yield f"{closing}: {loss}. {_KEEP_NODE_OPEN}"
             else:
                 for loss in self._losses(user, node, [node]):
                     yield f"the mounts cannot change: {loss}. {_KEEP_FILES}"
+                for rival in _new_rivals(node, before, after) if user.can_move else ():
+                    moving = f"the next pod would go to {self.wanted.registered_name(rival)}"
+                    for loss in self._losses(user, node, [rival]):
+                        yield f"the nodes cannot change, as {moving}: {loss}. {_SELECT_NODE}: {name}"
 
-    def _losses(self, user: FileUser, node: str, next_nodes: list[str]) -> Iterator[str]:
+    def _has_own_files(self, user: FileUser, node: str) -> bool:
+        paths = [path for path in user.paths if not self.stored.machine_paths.is_same_on_all_nodes(path)]
+        return any(self.usage.find_data(machine_path_of(path, node, self.stored, self.directory)) for path in paths)
+
+    def _losses(self, user: FileUser, node: str, next_nodes: Iterable[str]) -> Iterator[str]:
         for next_node in next_nodes:
             mounts = [*self.stored.mounts_of(node), *self.wanted.mounts_of(next_node)]
             borders = [Path(path) for path in (*(mount.node_path for mount in mounts), *self.wanted.own_paths)]
@@ -73,6 +86,15 @@ class _FileChange:
                 new = machine_path_of(path, next_node, self.wanted, self.directory)
                 if old != new and self.usage.find_data(old) and not self.usage.find_data(new):
                     yield f"{user.name} has files in {old}, and would start with the empty {new}"
+
+
+def _new_rivals(node: str, before: dict[str, NodeRank], after: dict[str, NodeRank]) -> list[str]:
+    """Return the nodes that the scheduler prefers to this one after a change, and did not before. The best is first."""
+
+    def preferred(ranks: dict[str, NodeRank]) -> set[str]:
+        return {other for other, rank in ranks.items() if node not in ranks or rank < ranks[node]}
+
+    return sorted(preferred(after) - preferred(before), key=after.__getitem__)
 
 
 def _is_within(path: Path, user: FileUser) -> bool:

@@ -13,16 +13,16 @@ from minik8s.client.blocking.status_error import ServerStatusError
 from minik8s.cluster.changes.node_patches import LEAVING, node_patch, taints_of, would_lose_labels_to_cloud
 from minik8s.cluster.changes.usage import list_nodes, list_objects
 from minik8s.cluster.directory.cluster import Cluster, load_cluster, save_cluster
-from minik8s.cluster.directory.record import NodeSettings
 
 _ANSWERS_OF_GONE_OBJECTS = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
 
 
-def update_nodes(api: RestClient, cluster: Cluster, *, was_running: bool) -> bool:
+def update_nodes(api: RestClient, cluster: Cluster, *, was_running: bool, restates: bool) -> bool:
     """Give the Nodes their stated labels and taints, and delete the removed ones. Raises API_FAILURES.
 
     Returns False if it must be repeated. The components of removed nodes must have ended. A node that a stopped cluster
-    has lost was not drained, so it stays as a lost one (startup/former_nodes.py).
+    has lost was not drained, so it stays as a lost one (startup/former_nodes.py). Unless the change `restates` the
+    Nodes, it restores nothing that a client has taken from them.
     """
     states = cluster.possible_states
     local_names = dict(zip(cluster.registered_names, cluster.node_names, strict=True))
@@ -31,8 +31,8 @@ def update_nodes(api: RestClient, cluster: Cluster, *, was_running: bool) -> boo
     for node in list_nodes(api):
         name = name_of(node)
         if local_name := local_names.get(name):
-            earlier = [NodeSettings(taints=[LEAVING]), *(state.settings_of(local_name) for state in states)]
-            if patch := node_patch(node, earlier, cluster.settings_of(local_name)):
+            earlier = [state.settings_of(local_name) for state in states]
+            if patch := node_patch(node, earlier, cluster.settings_of(local_name), restates=restates):
                 api.patch(NODES.path(name), patch)
             if would_lose_labels_to_cloud(node, cluster.settings_of(local_name)):
                 is_done = False

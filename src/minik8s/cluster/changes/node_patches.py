@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from minik8s.api.documents import Document, labels_of, spec_of
+from minik8s.api.documents import Document, labels_of, name_of, spec_of
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record import NodeSettings, NodeTaint
 
@@ -20,26 +20,37 @@ def taints_of(node: Document) -> list[NodeTaint]:
     return msgspec.convert(spec_of(node).get("taints") or [], list[NodeTaint])
 
 
-def node_patch(node: Document, earlier: Sequence[NodeSettings], wanted: NodeSettings) -> Document | None:
+def node_patch(
+    node: Document, earlier: Sequence[NodeSettings], wanted: NodeSettings, *, restates: bool = True
+) -> Document | None:
     """Return the merge patch for a Node that may have had any of the `earlier` settings; None if it needs none."""
-    labels: dict[str, str | None] = {key: None for settings in earlier for key in settings.labels}
-    labels |= wanted.labels
-    changed_labels = {key: value for key, value in labels.items() if labels_of(node).get(key) != value}
+    changed = changed_node(node, earlier, wanted, restates=restates)
+    old, new = labels_of(node), labels_of(changed)
+    labels = {key: new.get(key) for key in {*old, *new} if old.get(key) != new.get(key)}
+    if not labels and taints_of(changed) == taints_of(node):
+        return None
+    # A patch replaces all taints, which controllers also change.
+    metadata = {"resourceVersion": node["metadata"]["resourceVersion"], "labels": labels}
+    return {"metadata": metadata, "spec": changed["spec"]}
+
+
+def changed_node(node: Document, earlier: Sequence[NodeSettings], wanted: NodeSettings, *, restates: bool) -> Document:
+    """Return the name, labels and taints of a Node after a change. Only one that `restates` undoes those of clients."""
+    if not restates:
+        earlier, wanted = _without_unchanged(earlier, wanted)
+    stated_keys = {key for settings in earlier for key in settings.labels}
+    labels = {key: value for key, value in labels_of(node).items() if key not in stated_keys} | wanted.labels
 
     stated = {(taint.key, taint.effect) for settings in (*earlier, wanted) for taint in settings.taints}
     present = taints_of(node)
-    taints = [
+    kept = [
         document
         for document, taint in zip(spec_of(node).get("taints") or [], present, strict=True)
-        if taint in wanted.taints or (taint.key, taint.effect) not in stated
+        if taint in wanted.taints or (taint != LEAVING and (taint.key, taint.effect) not in stated)
     ]
-    has_lost_taints = len(taints) < len(present)
     added = [taint for taint in dict.fromkeys(wanted.taints) if taint not in present]
-    if not (changed_labels or has_lost_taints or added):
-        return None
-    # A patch replaces all taints, which controllers also change.
-    metadata = {"resourceVersion": node["metadata"]["resourceVersion"], "labels": changed_labels}
-    return {"metadata": metadata, "spec": {"taints": [*taints, *msgspec.to_builtins(added)]}}
+    taints = [*kept, *msgspec.to_builtins(added)]
+    return {"metadata": {"name": name_of(node), "labels": labels}, "spec": {"taints": taints}}
 
 
 def would_lose_labels_to_cloud(node: Document, wanted: NodeSettings) -> bool:
@@ -57,3 +68,19 @@ def new_node(cluster: Cluster, node: str) -> Document:
         spec |= {"podCIDR": cidrs[0], "podCIDRs": cidrs}
     metadata = {"name": cluster.registered_name(node), "labels": settings.labels}
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec}
+
+
+def _without_unchanged(
+    earlier: Sequence[NodeSettings], wanted: NodeSettings
+) -> tuple[list[NodeSettings], NodeSettings]:
+    """Return the settings without the labels and taints that all of them have."""
+    labels = {label for label in wanted.labels.items() if all(label in old.labels.items() for old in earlier)}
+    taints = [taint for taint in wanted.taints if all(taint in old.taints for old in earlier)]
+
+    def rest(settings: NodeSettings) -> NodeSettings:
+        return NodeSettings(
+            labels={key: value for key, value in settings.labels.items() if (key, value) not in labels},
+            taints=[taint for taint in settings.taints if taint not in taints],
+        )
+
+    return [rest(settings) for settings in earlier], rest(wanted)

@@ -44,11 +44,13 @@ def preview_change(directory: Path, settings: RequestedSettings) -> ClusterChang
     wanted = wanted_record(stored, settings)
     state = read_state(directory)
     running = None
+    restates = bool(settings.node_settings)
     if state and state.supervisor.is_alive():
-        running = _observe(stored, wanted, directory, state, reads_nodes=bool(settings.node_settings))
+        running = _observe(stored, wanted, directory, state, reads_nodes=restates)
     usage = None
-    if can_part_pods_from_files(stored, wanted):
+    if can_part_pods_from_files(stored, wanted, restates_nodes=restates):
         usage = _usage_of_running(stored, directory) if running else _usage_of_stopped(stored, wanted, directory)
+        usage = msgspec.structs.replace(usage, restates_nodes=restates)
     return decide_change(
         stored, wanted, directory, running, stores=settings.stores, is_from_file=settings.is_from_file, usage=usage
     )

@@ -44,12 +44,16 @@ def can_take_files_away(stored: Cluster, wanted: Cluster) -> bool:
     return any(stored.settings_of(node).mounts != wanted.settings_of(node).mounts for node in stored.node_names)
 
 
-def can_part_pods_from_files(stored: Cluster, wanted: Cluster) -> bool:
-    """Whether files can go, or the labels and taints change that lead pods to them."""
+def can_part_pods_from_files(stored: Cluster, wanted: Cluster, *, restates_nodes: bool) -> bool:
+    """Whether files can go, or the nodes, labels and taints can change that lead pods to them."""
     if stored.engine == "fake" or stored.needs_own_files:
         return False
+    if restates_nodes and any(
+        settings.labels or settings.taints for settings in map(wanted.settings_of, wanted.node_names)
+    ):
+        return True  # A client may have removed one that now comes back.
     is_restated = any(stored.settings_of(node) != wanted.settings_of(node) for node in stored.node_names)
-    return is_restated or can_take_files_away(stored, wanted)
+    return is_restated or wanted.nodes > stored.nodes or can_take_files_away(stored, wanted)
 
 
 def read_file_usage(list_kind: Callable[[Kind[Any]], list[Document]]) -> FileUsage:
