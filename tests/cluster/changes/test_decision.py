@@ -195,6 +195,31 @@ def test_node_with_data_cannot_go(usage, reason):
     )
 
 
+@pytest.mark.parametrize(
+    ("owner", "effect", "tolerations", "reason"),
+    [
+        ("ReplicaSet", "NoExecute", [], "keeps data in the emptyDir data"),
+        ("ReplicaSet", "NoExecute", [{"operator": "Exists", "tolerationSeconds": 60}], "keeps data in the emptyDir"),
+        ("", "NoExecute", [], "has no controller"),
+        ("ReplicaSet", "NoExecute", [{"key": "gpu", "value": "yes"}], ""),
+        ("ReplicaSet", "NoSchedule", [], ""),
+    ],
+)
+def test_taint_evicts_no_pod_that_a_drain_would_leave(owner, effect, tolerations, reason):
+    pod = placed_pod(owner=owner)
+    pod["spec"]["tolerations"] = tolerations
+    filled = frozenset({("u", "data")} if owner else ())
+    tainted = [PLAIN, NodeSettings(taints=[replace(GPU, effect=effect)])]
+    running = RunningCluster(restated_nodes=[node_document("node-1")], pods=[pod], filled_empty_dirs=filled)
+    found = refusals(recorded(), running, node_settings=tainted)
+    assert [reason in refusal and "node-1 cannot get the taint" in refusal for refusal in found] == [True] * bool(
+        reason
+    )
+
+    has_taint = node_document("node-1", spec={"taints": [{"key": "gpu", "value": "yes", "effect": effect}]})
+    assert refusals(recorded(), replace(running, restated_nodes=[has_taint]), node_settings=tainted) == []
+
+
 def test_file_removes_no_node_or_mount_from_a_stopped_cluster():
     cluster = recorded(mounts=[SOURCES], open_ports=[1])
     fewer = {"node_settings": [PLAIN], "all_mounts": []}

@@ -236,6 +236,13 @@ def test_only_an_evicting_taint_stops_a_workload_that_names_its_node(refusals, h
     assert any("could not start again" in refusal for refusal in found) == bool(found) == bool(count)
 
 
+@pytest.mark.parametrize(("node", "count"), [("node-0", 1), ("node-1", 0)])
+def test_file_evicts_no_pod_from_a_stopped_cluster(refusals, node, count):
+    evicting = NodeSettings(taints=[NodeTaint(key="gpu", effect="NoExecute")])
+    found = refusals(writer({"emptyDir": {}}, node) | stored_node("node-0"), node_settings=[evicting, PLAIN])
+    assert ["which evicts pods from node-0" in refusal for refusal in found] == [True] * count
+
+
 def test_workload_that_is_being_deleted_needs_no_files(refusals):
     objects = workload("deployments", "/mnt")
     objects["deployments/shop/db"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"

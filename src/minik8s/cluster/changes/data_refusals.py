@@ -3,6 +3,9 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import msgspec
+
+from minik8s.api.core_v1 import Taint, Toleration
 from minik8s.api.documents import (
     Document,
     annotations_of,
@@ -13,7 +16,9 @@ from minik8s.api.documents import (
     namespace_of,
     node_of,
 )
+from minik8s.api.nodes.taints import tolerates
 from minik8s.cluster.changes.file_users import MIRROR, is_evicted, nodes_of_volume
+from minik8s.cluster.changes.node_patches import evicting_taints
 from minik8s.cluster.changes.usage import RunningCluster
 from minik8s.cluster.conversion.used_paths import claim_of, claims_of, path_of_volume
 from minik8s.cluster.directory.cluster import Cluster
@@ -46,16 +51,46 @@ def _reasons_to_stay(node: str, leaving: set[str], directory: Path, running: Run
         yield f"its hostPath volumes have files, such as {file}. Move or delete them, {keeping}"
 
     for pod in running.pods:
-        if node_of(pod) != node or not is_evicted(pod) or has_ended(pod) or is_terminating(pod):
-            continue
-        uid = pod["metadata"]["uid"]
-        if filled := sorted(name for owner, name in running.filled_empty_dirs if owner == uid):
-            yield (
-                f"pod {_key_of(pod)} keeps data in the emptyDir {filled[0]}. To give that up, first run kubectl drain "
-                f"{node} --ignore-daemonsets --delete-emptydir-data"
-            )
-        if controller_of(pod) is None:
-            yield f"pod {_key_of(pod)} has no controller that would create it on another node. Delete it first"
+        if node_of(pod) == node:
+            yield from _eviction_losses(pod, running)
+
+
+def taint_refusals(wanted: Cluster, running: RunningCluster) -> Iterator[str]:
+    """Yield a refusal for each new taint that would evict a pod which a drain would not."""
+    for pod, taint in taint_evictions(running.pods, running.restated_nodes, wanted):
+        for loss in _eviction_losses(pod, running):
+            yield f"node {node_of(pod)} cannot get the taint {taint}: {loss}"
+
+
+def taint_evictions(
+    pods: Sequence[Document], nodes: Sequence[Document], wanted: Cluster
+) -> Iterator[tuple[Document, NodeTaint]]:
+    """Yield each pod that a new taint of its node would evict, with that taint."""
+    taints = evicting_taints(nodes, wanted)
+    for pod in pods:
+        for taint in taints.get(node_of(pod), ()):
+            if not (has_ended(pod) or _tolerates_for_ever(pod, taint)):
+                yield pod, taint
+
+
+def _tolerates_for_ever(pod: Document, stated: NodeTaint) -> bool:
+    taint = Taint(key=stated.key, value=stated.value, effect=stated.effect)
+    tolerations = msgspec.convert(pod["spec"].get("tolerations") or [], list[Toleration])
+    first = next((toleration for toleration in tolerations if tolerates(toleration, taint)), None)
+    return first is not None and first.tolerationSeconds is None
+
+
+def _eviction_losses(pod: Document, running: RunningCluster) -> Iterator[str]:
+    if not is_evicted(pod) or has_ended(pod) or is_terminating(pod):
+        return
+    uid = pod["metadata"]["uid"]
+    if filled := sorted(name for owner, name in running.filled_empty_dirs if owner == uid):
+        yield (
+            f"pod {_key_of(pod)} keeps data in the emptyDir {filled[0]}. To give that up, first run kubectl drain "
+            f"{node_of(pod)} --ignore-daemonsets --delete-emptydir-data"
+        )
+    if controller_of(pod) is None:
+        yield f"pod {_key_of(pod)} has no controller that would create it on another node. Delete it first"
 
 
 def mount_refusals(stored: Cluster, wanted: Cluster, running: RunningCluster) -> Iterator[str]:

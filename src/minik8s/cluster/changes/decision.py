@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.api.documents import labels_of, name_of
+from minik8s.api.documents import labels_of, name_of, node_of
 from minik8s.cluster.changes import data_refusals
 from minik8s.cluster.changes.file_users import FileUsage
 from minik8s.cluster.changes.lost_files import lost_file_refusals
@@ -52,7 +52,8 @@ def decide_change(
     losses = lost_file_refusals(stored, wanted, directory, usage) if usage else []
     if running is None:
         removals = _undrained_removals(stored, wanted, directory) if is_from_file else []
-        return ClusterChange(steps, removals or losses)
+        evictions = _unchecked_evictions(wanted, directory, usage) if usage and usage.restates_nodes else []
+        return ClusterChange(steps, removals or losses or evictions)
 
     flags = [step.flag for step in restarts]
     refusals = []
@@ -62,6 +63,7 @@ def decide_change(
         refusals.append(_old_release_error(directory))
     else:
         refusals += data_refusals.node_refusals(stored, wanted, directory, running)
+        refusals += data_refusals.taint_refusals(wanted, running)
         refusals += data_refusals.mount_refusals(stored, wanted, running)
         refusals = refusals or losses
     if flags:
@@ -79,6 +81,16 @@ def _undrained_removals(stored: Cluster, wanted: Cluster, directory: Path) -> li
         f"{step.part.value}: first run {advised_command(directory, 'up')} without the file"
         for step in steps
         if step.is_removal and step.part.kind in ("node", "mount")
+    ]
+
+
+def _unchecked_evictions(wanted: Cluster, directory: Path, usage: FileUsage) -> list[str]:
+    """Refuse the taints that would evict pods at the start of a stopped cluster, whatever data those have."""
+    evictions = data_refusals.taint_evictions(usage.pods, usage.nodes, wanted)
+    return [
+        f"cluster {wanted.name} is stopped, so a file cannot add the taint {taint}, which evicts pods from {node}: "
+        f"first run {advised_command(directory, 'up')} without the file"
+        for node, taint in dict.fromkeys((node_of(pod), taint) for pod, taint in evictions)
     ]
 
 

@@ -53,6 +53,17 @@ def changed_node(node: Document, earlier: Sequence[NodeSettings], wanted: NodeSe
     return {"metadata": {"name": name_of(node), "labels": labels}, "spec": {"taints": taints}}
 
 
+def evicting_taints(nodes: Sequence[Document], wanted: Cluster) -> dict[str, list[NodeTaint]]:
+    """Return the stated taints with the effect NoExecute that these Nodes have yet to get, by the Node's name."""
+    taints: dict[str, list[NodeTaint]] = {}
+    for node in nodes:
+        local_name = wanted.local_name(name_of(node))
+        for taint in wanted.settings_of(local_name).taints if local_name in wanted.node_names else ():
+            if taint.effect == "NoExecute" and taint not in taints_of(node):
+                taints.setdefault(name_of(node), []).append(taint)
+    return taints
+
+
 def would_lose_labels_to_cloud(node: Document, wanted: NodeSettings) -> bool:
     """Whether the cloud has yet to initialize a Node, which replaces a stated zone, region or instance type."""
     return _UNINITIALIZED in taints_of(node) and any(key.endswith(_LABELS_OF_CLOUD) for key in wanted.labels)

@@ -15,6 +15,7 @@ from minik8s.api.documents import Document, node_of
 from minik8s.api.kind import Kind
 from minik8s.client.blocking.rest import RestClient, list_pages
 from minik8s.cluster.changes.file_users import FileUsage
+from minik8s.cluster.changes.node_patches import evicting_taints
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
@@ -33,7 +34,7 @@ class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
     pods: Sequence[Document] = ()
     volumes: Sequence[Document] = ()
     node_files: dict[str, Path] = {}  # by the name of a Node that goes: a file in one of its own hostPaths
-    filled_empty_dirs: frozenset[tuple[str, str]] = frozenset()  # on those Nodes: the pod's UID, and the volume's name
+    filled_empty_dirs: frozenset[tuple[str, str]] = frozenset()  # where pods are evicted: their UID, the volume's name
     covered_files: dict[str, dict[Path, Path]] = {}  # by `node_names`, and path of a new mount: a node's own file there
 
 
@@ -81,12 +82,13 @@ def assume_file_usage(stored: Cluster, wanted: Cluster, directory: Path) -> File
 def with_usage(
     running: RunningCluster, api: RestClient, stored: Cluster, wanted: Cluster, directory: Path
 ) -> RunningCluster:
-    """Add the pods and volumes, and the files of the nodes that go. Raises API_FAILURES."""
+    """Add the pods and volumes, and the files of the nodes that go or evict. Raises API_FAILURES."""
     leaving = {stored.registered_name(node): node for node in stored.node_names[wanted.nodes :]}
+    evicting = leaving | {name: stored.local_name(name) for name in evicting_taints(running.restated_nodes, wanted)}
     pods = list_objects(api, PODS.path())
     filled: set[tuple[str, str]] = set()
     for pod in pods:
-        if node := leaving.get(node_of(pod)):
+        if node := evicting.get(node_of(pod)):
             kubelet = kubelet_directory(directory, f"kubelet-{node}", stored.extra_config)
             filled.update(_filled_empty_dirs(pod, kubelet))
     files = {name: _first_file(directory / f"volumes/{HOST_PATHS}{node}") for name, node in leaving.items()}
