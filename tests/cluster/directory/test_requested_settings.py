@@ -13,10 +13,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from minik8s.cluster.changes.node_objects import mark_change_finished
 from minik8s.cluster.directory import addresses, cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.directory.record import ExternalStore
+from minik8s.cluster.directory.record import ExternalStore, NodeSettings, NodeTaint
 from minik8s.cluster.directory.record_files import FORMAT, ClusterError
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
@@ -29,6 +30,16 @@ def test_new_cluster_defaults_to_three_stores_two_api_servers_and_two_nodes(tmp_
     made = resolve_settings(tmp_path / "a", wanted())
     assert (made.stores, made.apiservers, made.nodes) == (3, 2, 2)
     assert cluster.load_cluster(tmp_path / "a") == made
+
+
+@pytest.mark.parametrize(("nodes", "updates_nodes"), [(1, True), (2, False)])
+def test_start_takes_the_taint_from_a_control_plane_that_is_left_alone(
+    tmp_path: Path, nodes: int, updates_nodes: bool
+) -> None:
+    control_plane = NodeSettings(taints=[NodeTaint(key="node-role.kubernetes.io/control-plane", effect="NoSchedule")])
+    resolve_settings(tmp_path / "a", wanted(node_settings=[control_plane, NodeSettings(), NodeSettings()]))
+    mark_change_finished(tmp_path / "a")
+    assert bool(resolve_settings(tmp_path / "a", wanted(nodes=nodes)).unfinished) == updates_nodes
 
 
 def test_an_engine_that_does_not_exist_is_refused_at_once(tmp_path: Path) -> None:

@@ -215,10 +215,17 @@ def _record_with_settings(
     cluster = _with_changeable_settings(cluster, settings)
     if previous and is_running(directory):
         return cluster  # Its components may be of the last release, and read the record.
-    if settings.node_settings or (previous and previous.unfinished):  # The start then updates the Nodes.
+    if settings.node_settings or (previous and _leaves_nodes_outdated(previous, cluster)):  # The start updates them.
         unfinished = (previous or cluster).heading_for(cluster.live_settings).unfinished
         cluster = msgspec.structs.replace(cluster, unfinished=unfinished)
     return msgspec.structs.replace(cluster, format=FORMAT)
+
+
+def _leaves_nodes_outdated(previous: Cluster, cluster: Cluster) -> bool:
+    """Whether a change was interrupted, or flags change a taint, as `--nodes 1` does with that of the control plane."""
+    nodes = cluster.node_names[: len(previous.node_settings)]
+    has_other_taints = any(previous.settings_of(node).taints != cluster.settings_of(node).taints for node in nodes)
+    return bool(previous.unfinished) or has_other_taints
 
 
 def restore_settings(previous: Cluster, directory: Path) -> bool:
