@@ -1,14 +1,17 @@
 """What a change finds out before it begins."""
 
 import socket
+from types import SimpleNamespace
 
+import pytest
 from msgspec.structs import replace
 
 from minik8s.cluster.changes import preview
-from minik8s.cluster.changes.usage import can_take_files_away
+from minik8s.cluster.changes.usage import RunningCluster, can_take_files_away, with_usage
+from minik8s.cluster.directory.cluster import save_cluster
 from minik8s.cluster.directory.record import NodeSettings, PublishedPort
 from minik8s.kit.linux.node_mounts import NodeMount
-from tests.cluster.factories import recorded
+from tests.cluster.factories import recorded, wanted
 
 
 def test_udp_port_of_another_program_is_refused_although_the_cluster_has_its_number_for_tcp(tmp_path):
@@ -24,3 +27,24 @@ def test_pods_are_read_if_the_mount_of_a_single_node_goes():
     stored = recorded(node_settings=[NodeSettings(mounts=[NodeMount(node_path="/src", machine_path="/usr")])])
     assert can_take_files_away(stored, recorded())
     assert not can_take_files_away(stored, replace(stored, nodes=3))
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_mount_can_go_if_the_store_has_never_run(tmp_path, is_damaged):
+    directory = tmp_path / "a"
+    (directory / "store-0/wal").mkdir(parents=True)
+    if is_damaged:
+        (directory / "store-0/wal/rest").write_text("?")
+    save_cluster(recorded(has_own_files=True, mounts=[NodeMount(node_path="/src", machine_path=__file__)]), directory)
+    assert bool(preview.preview_change(directory, wanted(unmounted_paths=["/src"])).refusals) == is_damaged
+
+
+@pytest.mark.parametrize("content", ["", "rows"])
+def test_empty_file_keeps_no_node_and_prevents_no_mount(tmp_path, content):
+    for node in ("node-0", "node-1"):
+        (tmp_path / f"volumes/host-paths-{node}").mkdir(parents=True)
+        (tmp_path / f"volumes/host-paths-{node}/lock").write_text(content)
+    api = SimpleNamespace(get=lambda *_, **__: {"items": [], "metadata": {}})
+    changed = recorded(nodes=1, mounts=[NodeMount(node_path="/lock", machine_path=__file__)])
+    usage = with_usage(RunningCluster(), api, recorded(), changed, tmp_path)
+    assert bool(usage.node_files) == bool(usage.covered_files["node-0"]) == bool(content)

@@ -66,10 +66,19 @@ def _usage_of_running(stored: Cluster, directory: Path) -> FileUsage:
 
 
 def _usage_of_stopped(stored: Cluster, wanted: Cluster, directory: Path) -> FileUsage:
+    if _has_never_run(stored, directory):
+        return read_file_usage(lambda _: [])
     if not stored.has_external_store:
-        with suppress(StartError, OSError, ValueError):  # It is damaged or encrypted, or has never run.
+        with suppress(StartError, OSError, ValueError):  # It is damaged or encrypted.
             return read_file_usage(StoppedStore(stored, directory).list_kind)
     return assume_file_usage(stored, wanted, directory)
+
+
+def _has_never_run(cluster: Cluster, directory: Path) -> bool:
+    """Whether a cluster can have no objects: its store is on this machine alone, and no member has a file."""
+    if cluster.has_external_store or cluster.advertise_address or cluster.machine:
+        return False
+    return not any(next((directory / name).glob("*/*"), None) for name in cluster.store_names)
 
 
 def _observe(

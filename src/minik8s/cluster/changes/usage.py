@@ -91,7 +91,7 @@ def with_usage(
         if node := evicting.get(node_of(pod)):
             kubelet = kubelet_directory(directory, f"kubelet-{node}", stored.extra_config)
             filled.update(_filled_empty_dirs(pod, kubelet))
-    files = {name: _first_file(directory / f"volumes/{HOST_PATHS}{node}") for name, node in leaving.items()}
+    files = {name: _first_data(directory / f"volumes/{HOST_PATHS}{node}") for name, node in leaving.items()}
     return msgspec.structs.replace(
         running,
         pods=pods,
@@ -119,7 +119,7 @@ def _covered_files(node: str, stored: Cluster, wanted: Cluster, directory: Path)
         path = Path(mount.node_path)
         if stored.paths_of(node).mount_around(path) is None:
             own = directory / f"volumes/{HOST_PATHS}{node}" / without_run_link(path).relative_to("/")
-            if file := own if os.path.isfile(own) else _first_file(own):  # noqa: PTH113
+            if file := _first_data(own):
                 yield path, file
 
 
