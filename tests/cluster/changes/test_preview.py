@@ -1,6 +1,7 @@
 """What a change finds out before it begins."""
 
 import socket
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -12,6 +13,7 @@ from minik8s.cluster.directory.cluster import save_cluster
 from minik8s.cluster.directory.record import NodeSettings, PublishedPort
 from minik8s.kit.linux.node_mounts import NodeMount
 from tests.cluster.factories import recorded, wanted
+from tests.helpers.ports import free_port
 
 
 def test_udp_port_of_another_program_is_refused_although_the_cluster_has_its_number_for_tcp(tmp_path):
@@ -21,6 +23,26 @@ def test_udp_port_of_another_program_is_refused_although_the_cluster_has_its_num
         stored = recorded(published_ports=[tcp])
         both = replace(stored, published_ports=[tcp, replace(tcp, protocol="UDP")])
         assert "the port is in use" in preview._new_port_error(stored, both, tmp_path / "a")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "other", "error"),
+    [
+        ("127.0.0.1", "0.0.0.0", "127.0.0.2", "the port is in use"),
+        ("127.0.0.1", "127.0.0.2", "127.0.0.2", "the port is in use"),
+        ("127.0.0.1", "203.0.113.9", "", "does not have the address"),
+        ("0.0.0.0", "203.0.113.9", "", "does not have the address"),
+        ("127.0.0.1", "0.0.0.0", "", ""),
+        ("127.0.0.1", "127.0.0.3", "127.0.0.2", ""),
+        ("0.0.0.0", "127.0.0.1", "", ""),
+    ],
+)
+def test_port_moves_only_to_an_address_at_which_it_is_free(tmp_path, old, new, other, error):
+    port = PublishedPort(old, free_port("0.0.0.0"), 30080)
+    with socket.create_server((old, port.port)), socket.create_server((other, port.port)) if other else nullcontext():
+        moved = recorded(published_ports=[replace(port, ip=new)])
+        found = preview._new_port_error(recorded(published_ports=[port]), moved, tmp_path / "a")
+    assert error in found and bool(found) == bool(error)
 
 
 def test_pods_are_read_if_the_mount_of_a_single_node_goes():

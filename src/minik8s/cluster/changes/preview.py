@@ -1,5 +1,6 @@
 """Finds the difference between a cluster and the requested settings, for `up` and its --dry-run. Changes nothing."""
 
+from collections import defaultdict
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from minik8s.cluster.changes.usage import (
 from minik8s.cluster.clients.api import API_FAILURES, admin_api
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.directory.known_members import with_known_members
+from minik8s.cluster.directory.published_ports import moving_error
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.directory.requested_settings import (
     RequestedSettings,
@@ -104,7 +106,17 @@ def _observe(
 
 def _new_port_error(stored: Cluster, wanted: Cluster, directory: Path) -> str:
     """Return why a port that the cluster does not hold already cannot be published; "" if all can."""
-    held = {(port.port, port.protocol) for state in stored.possible_states for port in state.published_ports}
-    held.update((number, "TCP") for number in stored.effective_ports.values())
-    added = [port for port in wanted.published_ports if (port.port, port.protocol) not in held]
+    held: dict[tuple[int, str], set[str]] = defaultdict(set)  # by number and protocol: the addresses
+    for port in (port for state in stored.possible_states for port in state.published_ports):
+        held[port.port, port.protocol].add(port.ip)
+    own = {(number, "TCP") for number in stored.effective_ports.values()}
+    added = []
+    for port in wanted.published_ports:
+        key = (port.port, port.protocol)
+        if key not in held and key not in own:
+            added.append(port)
+        elif (
+            key in held and port.ip not in held[key] and (error := moving_error(port, held[key] | {stored.ingress_ip}))
+        ):
+            return error
     return published_port_error(msgspec.structs.replace(wanted, published_ports=added), directory)

@@ -2,12 +2,16 @@
 
 import errno
 import socket
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 from ipaddress import IPv4Address
+
+from msgspec.structs import replace
 
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
 from minik8s.cluster.directory.record_files import ClusterError
+from minik8s.kit.linux import tcp_listeners
 from minik8s.kit.net.own_address import EVERY_ADDRESS
 from minik8s.kit.rootless.port_owners import ipv6_loopback_port_owner, port_owner
 
@@ -69,6 +73,27 @@ def listening_error(ports: Iterable[PublishedPort], running: Iterable[Cluster]) 
         if error := _bind_error(published) or _ipv6_loopback_error(published):
             return f"{published.setting}: {error}"
     return ""
+
+
+def moving_error(published: PublishedPort, own_ips: Collection[str]) -> str:
+    """Return why a port that a running cluster has at `own_ips` cannot get another address; "" if it can."""
+    if EVERY_ADDRESS in own_ips:  # No other program can have the port, but the machine may lack the address.
+        error = _bind_error(replace(published, port=0))
+    elif published.ip != EVERY_ADDRESS:
+        error = _bind_error(published)
+    else:
+        errors = (_bind_error(replace(published, ip=ip)) for ip in _tcp_listener_ips(published) - set(own_ips))
+        error = next(filter(None, errors), "")
+    return error and f"{published.setting}: {error}"
+
+
+def _tcp_listener_ips(published: PublishedPort) -> set[str]:
+    """Return the IPv4 addresses at which programs listen at the number of a TCP port."""
+    if published.protocol == "TCP":
+        with suppress(OSError), tcp_listeners.open_diag_socket() as diag:
+            listeners = tcp_listeners.list_listeners(diag)
+            return {listener.ip for listener in listeners if listener.port == published.port and ":" not in listener.ip}
+    return set()
 
 
 def _target_error(published: PublishedPort, cluster: Cluster) -> str:
