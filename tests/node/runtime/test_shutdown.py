@@ -159,3 +159,36 @@ def test_hurried_shutdown_runs_no_hook(tmp_path):
         return runtime.log_text("web")
 
     assert "hook" not in asyncio.run(main())
+
+
+COUNTS_SIGNALS = """import signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGUSR1])
+print("ready", flush=True)
+while True:
+    print(signal.sigwait([signal.SIGTERM, signal.SIGUSR1]).name, flush=True)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.own_node
+def test_program_that_is_stopping_already_gets_neither_a_second_signal_nor_its_hook(tmp_path):
+    hook = json.dumps({"exec": {"command": ["sh", "-c", "kill -USR1 1"]}})
+
+    async def main() -> str:
+        async with runtime_in_process(tmp_path, stop_grace_s=60) as runtime:
+            sandbox = runtime.sandbox_config("web")
+            sandbox_id = await runtime.client.run_sandbox(sandbox)
+            annotations = {PRE_STOP_HANDLER: hook, GRACE_PERIOD: "3"}
+            container = await runtime.launch(
+                sandbox_id, sandbox, "m", "python3", "-c", COUNTS_SIGNALS, annotations=annotations
+            )
+            await until(lambda: runtime.log_text("web"))
+            deletion = asyncio.create_task(runtime.client.stop_container(container, 600))
+            await until(lambda: "SIGTERM" in runtime.log_text("web"))
+            deletion.cancel()
+            await asyncio.wait([deletion])
+        return runtime.log_text("web")
+
+    assert asyncio.run(main()).replace("stdout F ", "").split() == ["ready", "SIGTERM"]
+    notes = ShutdownFiles(tmp_path / "root").read_notes()
+    assert "waiting up to 3 s for container m of pod default/web to stop" in notes

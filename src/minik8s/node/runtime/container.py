@@ -98,6 +98,8 @@ class Container:
         self.unenforced: Sequence[str] = ()  # fields of its securityContext; forgotten when the runtime restarts
         self.exits_at_start = False
         """Whether the engine knows that the container is never seen running."""
+        self.has_stop_signal = False
+        """Whether this runtime has sent the program a stop signal that it could notice."""
         self._is_removed = False
         self._is_record_unsaved = False
         if record.state == "exited":
@@ -251,28 +253,32 @@ class Container:
             self._log_unexpected_error("clean up", error)
             return None
 
-    async def stop(self, timeout_s: float, *, waits_for_deaf: bool = True) -> None:
+    async def stop(self, timeout_s: float) -> None:
         """Sends the stop signal, and after `timeout_s` SIGKILL to all processes. Returns after the end is recorded.
 
-        A program is «deaf» if it has no handler for the signal. It gets this time too, as in other runtimes, unless
-        `waits_for_deaf` is False.
+        A program without a handler for the signal gets this time too, as in other runtimes.
         """
         async with self._starting:
             if self.record.state != "running":
                 return
         if timeout_s > 0:
-            can_notice_signal = self._engine.terminate(self.bundle)
-            if can_notice_signal or waits_for_deaf:
-                await self.exits_within(timeout_s)
+            await self.send_stop_signal()
+            await self.exits_within(timeout_s)
         # The program may start new processes while it is being killed, so repeat this until it has ended.
         while not self.exited.is_set():
             await self._state.run_blocking(self._engine.kill, self.bundle)
             await self.exits_within(_KILL_AGAIN_S)
 
     async def send_stop_signal(self) -> bool:
-        """Sends the stop signal if the program runs. Returns whether it may end because of that."""
+        """Sends the stop signal if the program runs. Returns whether it may end because of that.
+
+        A program gets it only once, as many quit without saving at the second one.
+        """
         async with self._starting:
-            return self.record.state == "running" and self._engine.terminate(self.bundle)
+            if self.record.state != "running":
+                return False
+            self.has_stop_signal = self.has_stop_signal or self._engine.terminate(self.bundle)
+            return self.has_stop_signal
 
     async def exits_within(self, timeout_s: float) -> bool:
         """Waits until the program's end is recorded. Returns False if the time is over first."""

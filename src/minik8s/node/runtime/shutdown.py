@@ -39,7 +39,8 @@ async def shut_down_container(
     """
     grace_s = grace_period_s(container.config.annotations.get(GRACE_PERIOD, ""), grace_s_max)
     has_time = grace_s > 0 and container.record.state == "running" and not files.is_hurried()
-    runs_hook = has_time and PRE_STOP_HANDLER in container.config.annotations
+    # If the kubelet has begun to stop the container, its hook has run before the signal.
+    runs_hook = has_time and PRE_STOP_HANDLER in container.config.annotations and not container.has_stop_signal
     if has_time:
         deadline_s = clock.monotonic_s() + grace_s
         if runs_hook:
