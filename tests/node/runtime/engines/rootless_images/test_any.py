@@ -11,6 +11,7 @@ import pytest
 from minik8s.node.kubelet.runtime.cri import CriError
 from minik8s.wire.cri import api_pb2 as cri
 from tests.helpers.main_thread import after_main_thread
+from tests.helpers.waiting import until
 from tests.node.runtime.process import OWN_PROCESSES, running_runtime
 
 pytestmark = pytest.mark.long
@@ -92,6 +93,21 @@ def test_daemon_whose_main_thread_has_ended_ends_with_its_container_among_shared
             await runtime.ended("uid-web", first)
             second = await runtime.launch(sandbox, pod, "n", "flock", "-w30", "/dev/shm/lock", "true", linux=linux)
             assert (await runtime.ended("uid-web", second)).exit_code == 0
+
+    asyncio.run(main())
+
+
+def test_commands_run_in_a_container_whose_main_thread_has_ended(tmp_path: Path) -> None:
+    program = after_main_thread("print('ready', flush=True); time.sleep(1000)")
+
+    async def main() -> None:
+        async with running_runtime(tmp_path, prefix=("unshare", "--user", "--map-root-user")) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            container = await runtime.launch(sandbox, pod, "m", "python3", "-c", program)
+            await until(lambda: runtime.log_text("web"))
+            code, output = await runtime.client.exec_sync(container, ["cat", "/proc/1/comm"], 60)
+            assert (code, output) == (0, b"python3\n")
 
     asyncio.run(main())
 

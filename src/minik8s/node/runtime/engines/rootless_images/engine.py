@@ -15,6 +15,7 @@ from typing import IO
 from msgspec.structs import replace
 
 from minik8s.kit.linux.file_trees import delete_tree
+from minik8s.kit.linux.proc_files import find_living_thread
 from minik8s.kit.linux.tree_usage import MeasuredTree
 from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.kit.rootless import id_mappings
@@ -148,19 +149,22 @@ class RootlessImageEngine:
         program = _main_process(bundle.home)
         if program is None:
             raise failed_precondition(f'container "{bundle.id}" is not running')
+        thread = program.pid
+        with suppress(OSError):  # It has just ended, which start.py reports.
+            thread = find_living_thread(program.pid)
         extra_env = ["TERM=xterm"] if has_terminal else []
         self._exec_count += 1
         started_file = bundle.home / f"command-{self._exec_count}"
         command_line = [
             *_START,
             str(started_file),
-            str(program.pid),
+            str(thread),
             "--",
             *extra_env,
             "--",
             *argv,
         ]
-        ptmx = Path(f"/proc/{program.pid}/root/dev/pts/ptmx")
+        ptmx = Path(f"/proc/{thread}/root/dev/pts/ptmx")
         return ExecSpec(command_line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)}, started_file, ptmx)
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:

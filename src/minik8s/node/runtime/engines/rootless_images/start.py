@@ -178,7 +178,7 @@ def _become_program(home: Path) -> NoReturn:
 def exec_in_container(started: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
     """Runs a command in the container with the environment of its program. Raises OSError.
 
-    `program` is the PID of that program, and `more` has further variables as NAME=VALUE. The file `started` is created
+    `program` is a thread of that program, and `more` has further variables as NAME=VALUE. The file `started` is created
     when the command runs.
     """
     spec: About = json.loads((started.parent / "run.json").read_text())
