@@ -78,6 +78,16 @@ def test_status_without_resources_or_of_an_unknown_container_does_not_change_the
     assert resizing.granted_resources_from_status(pod) == {"": None, "c": pod.spec.containers[0].resources}
 
 
+def test_pod_as_a_whole_keeps_the_requests_of_its_status_while_a_resize_is_pending():
+    status = {
+        "conditions": [{"type": "PodResizePending", "status": "True"}],
+        "allocatedResources": {"cpu": "1", "memory": "1Gi"},
+        "resources": {"requests": {"cpu": "1", "memory": "1Gi"}},
+    }
+    pod = api_pod(resources={"requests": {"cpu": "64"}}, status=status)
+    assert resizing.granted_resources_from_status(pod)[""].requests == {"cpu": "1"}
+
+
 def test_deferred_resizes_are_ordered_by_priority_then_guaranteed_class_then_age():
     amounts = {"cpu": "1", "memory": "1Gi"}
     guaranteed = api_pod(containers=[{"name": "c", "resources": {"requests": amounts, "limits": amounts}}])

@@ -23,10 +23,11 @@ def create_volumes(tmp_path: Path) -> Path:
     return volumes
 
 
-def container(name: str, *directories: Path, readonly: bool = False) -> EngineContainerSpec:
+def container(name: str, *directories: Path, readonly: bool = False, limit_mib: int = 0) -> EngineContainerSpec:
     mounts = [cri.Mount(container_path=f"/{path.name}", host_path=str(path), readonly=readonly) for path in directories]
     pod = cri.PodSandboxConfig(metadata={"uid": "uid"})
-    return EngineContainerSpec(name, Path(), cri.ContainerConfig(mounts=mounts), "sandbox", pod)
+    config = cri.ContainerConfig(mounts=mounts, linux={"resources": {"memory_limit_in_bytes": limit_mib * MIB}})
+    return EngineContainerSpec(name, Path(), config, "sandbox", pod)
 
 
 def test_container_is_charged_for_the_growth_while_it_is_the_only_writer(tmp_path: Path) -> None:
@@ -55,3 +56,39 @@ def test_container_is_charged_for_the_growth_while_it_is_the_only_writer(tmp_pat
 
     kernel.unmount(memory)
     assert after_writing("memory/on-disk", 1) == [0, 0, 0, 0]
+
+
+def create_shared_memory(tmp_path: Path) -> Path:
+    (tmp_path / "shm").mkdir()
+    kernel.mount("tmpfs", tmp_path / "shm", "tmpfs", data="size=16m")
+    return tmp_path / "shm"
+
+
+def test_killed_container_leaves_its_pod_no_more_than_its_limit_in_all_file_systems(tmp_path: Path) -> None:
+    memory, shared_memory = create_volumes(tmp_path) / "memory", create_shared_memory(tmp_path)
+    files = MemoryFiles(lambda _: shared_memory)
+    writer = container("writer", memory, limit_mib=4)
+    neighbour = container("neighbour", memory, readonly=True)
+    files.add(writer)
+    (shared_memory / "file").write_bytes(bytes(3 * MIB))
+    (memory / "file").write_bytes(bytes(6 * MIB))
+    files.add(neighbour)
+    files.cap(writer)
+    files.remove(writer)
+    assert files.pod_bytes(neighbour) == 4 * MIB
+
+    (memory / "file").unlink()
+    assert files.pod_bytes(neighbour) == 3 * MIB
+    (memory / "later").write_bytes(bytes(6 * MIB))
+    assert files.pod_bytes(neighbour) == 9 * MIB
+
+
+def test_container_with_a_volume_at_dev_shm_does_not_write_to_that_of_its_pod(tmp_path: Path) -> None:
+    memory, shared_memory = create_volumes(tmp_path) / "memory", create_shared_memory(tmp_path)
+    files = MemoryFiles(lambda _: shared_memory)
+    plain, replaced = container("plain"), container("replaced", memory)
+    replaced.config.mounts[0].container_path = "/dev/shm"
+    files.add(plain)
+    files.add(replaced)
+    (shared_memory / "file").write_bytes(bytes(MIB))
+    assert [sum(files.charges(bundle).values()) for bundle in (plain, replaced)] == [MIB, 0]
