@@ -1,4 +1,4 @@
-"""Measures the memory of a container's processes in /proc, for memory_limits.py.
+"""Measures the memory of a container's processes in /proc, for memory_limits.py and usage_meter.py.
 
 Memory counts as with cgroups at their limit: what a container has allocated or shares, but neither files nor memory
 that it has given back, which the kernel would drop instead. limits/memory_files.py counts the files that are in memory,
@@ -19,7 +19,7 @@ from minik8s.node.runtime.engines.system_call_numbers import ARCHITECTURES, syst
 
 _KCMP_VM = 1
 _RESIDENT = re.compile(rb"^Rss(?:Anon|Shmem):\s+(\d+)", re.MULTILINE)
-_PROPORTIONAL = re.compile(rb"^Pss_(?:Anon|Shmem):\s+(\d+)", re.MULTILINE)
+_IN_TMPFS = re.compile(rb"^Pss_Shmem:\s+(\d+)", re.MULTILINE)
 _ANONYMOUS = re.compile(rb"^Pss_Anon:\s+(\d+)", re.MULTILINE)
 _GIVEN_BACK = re.compile(rb"^LazyFree:\s+(\d+)", re.MULTILINE)
 # The heading of a shared mapping in `smaps`, with one of the kernel's names for shared memory, and its line `Pss`.
@@ -71,15 +71,19 @@ def _resident_kib(pid: int) -> int:
 
 def _proportional_kib(pid: int) -> int:
     """Counts the files of a tmpfs, too. If the cluster's directory is on one, the program itself is among them."""
-    return _sum_of(_PROPORTIONAL, Path(f"/proc/{pid}/smaps_rollup").read_bytes())
+    totals = Path(f"/proc/{pid}/smaps_rollup").read_bytes()
+    return _own_kib(totals) + _sum_of(_IN_TMPFS, totals)
 
 
 def _held_kib(pid: int) -> int:
     if _borrows_memory_of_parent(pid):  # This comes first, as the answer can only change to no.
         return 0
     totals = Path(f"/proc/{pid}/smaps_rollup").read_bytes()
-    own_kib = max(0, _sum_of(_ANONYMOUS, totals) - _sum_of(_GIVEN_BACK, totals))
-    return own_kib + _sum_of(_SHARED, Path(f"/proc/{pid}/smaps").read_bytes())
+    return _own_kib(totals) + _sum_of(_SHARED, Path(f"/proc/{pid}/smaps").read_bytes())
+
+
+def _own_kib(totals: bytes) -> int:
+    return max(0, _sum_of(_ANONYMOUS, totals) - _sum_of(_GIVEN_BACK, totals))
 
 
 def _sum_of(sizes: re.Pattern[bytes], text: bytes) -> int:

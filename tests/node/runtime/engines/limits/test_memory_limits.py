@@ -238,6 +238,12 @@ def test_only_memory_that_the_program_holds_counts(script: str, is_counted: bool
         assert is_above_limit([pid], 40 * MIB) == is_counted
 
 
+def test_memory_that_a_program_has_given_back_is_not_in_use() -> None:
+    script = "data = mmap.mmap(-1, SIZE, mmap.MAP_PRIVATE); data.write(bytes(SIZE)); data.madvise(8)"
+    with running(f"{script}; ready()") as pid:
+        assert 0 < memory_usage.proportional_bytes([pid]) < 40 * MIB
+
+
 def test_memory_counts_once_while_a_child_borrows_it_to_start_a_program(tmp_path: Path) -> None:
     gate = tmp_path / "gate"
     os.mkfifo(gate)
