@@ -10,11 +10,9 @@ def test_escaped_process_is_found_by_its_marker_variable_in_a_large_environment(
     variables = {f"A{number}": "x" * 1000 for number in range(40)} | {MARK: str(tmp_path)}
     with subprocess.Popen(["/bin/sleep", "60"], env=variables, start_new_session=True) as process:
         try:
-            # Directly after its exec, a process has no environment and no resident memory.
+            # Directly after its exec, a process has no environment.
             programs = {str(tmp_path): None}
-            (found,) = wait_until(
-                lambda: [one for one in list_container_processes(programs) if one.usage().memory_bytes > 0]
-            )
+            (found,) = wait_until(lambda: list(list_container_processes(programs)))
             assert (found.pid, found.home) == (process.pid, str(tmp_path))
         finally:
             process.kill()

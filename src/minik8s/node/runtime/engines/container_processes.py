@@ -1,4 +1,4 @@
-"""Finds the processes of each container of the engine `process` in /proc, and their resource usage.
+"""Finds the processes of each container of the engine `process` in /proc.
 
 A process belongs to a container by its session, or by the container's directory in its environment. Daemons such as
 nginx leave the one and overwrite the other. So they also inherit a number, as a resource limit that has no effect.
@@ -13,10 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.linux.proc_files import ProcessStat, read_proc_file, read_process_stat
+from minik8s.kit.linux.proc_files import read_proc_file, read_process_stat
 from minik8s.kit.linux.system_calls import call_libc
-from minik8s.node.runtime.engines.engine import ContainerResourceUsage
-from minik8s.node.runtime.engines.memory_usage import proportional_bytes
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 
 MARK = "MINIK8S_CONTAINER"  # environment variable of all processes of a container: the container's directory
@@ -25,39 +23,14 @@ MARK_LIMIT = 10  # RLIMIT_LOCKS, which the kernel passes on, and has not enforce
 Programs = Mapping[str, ProcessIdentity | None]
 """A container's directory → the first process of its program; None if it has ended."""
 
-_TICK_NS = 10**9 // os.sysconf("SC_CLK_TCK")
-_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 _KERNEL_THREAD = 0x00200000  # a process flag; kernel threads have no environment, and are often half of all processes
 
 
 class ContainerProcess(msgspec.Struct, frozen=True):
-    """A process of a container. `stat` is the line of /proc/PID/stat after the command name."""
+    """A process of a container."""
 
     home: str  # the directory of the container
     pid: int
-    stat: list[bytes]
-
-    def usage(self) -> ContainerResourceUsage:
-        """Returns the resource usage of the process, including the time of its ended children.
-
-        A page that several processes have is divided among them, so that their sum counts it once, as a cgroup does.
-        """
-        stat = ProcessStat(self.stat)
-        # A process can hide its pages from others of its user.
-        memory_bytes = proportional_bytes([self.pid]) or stat.resident_pages * _PAGE_BYTES
-        return ContainerResourceUsage(
-            cpu_ns=(stat.cpu_ticks + stat.children_cpu_ticks) * _TICK_NS,
-            memory_bytes=memory_bytes,
-            working_set_bytes=memory_bytes,
-            rss_bytes=memory_bytes,
-            page_faults=stat.minor_faults + stat.major_faults,
-            major_page_faults=stat.major_faults,
-        )
-
-
-def read_stat(pid: int | str) -> list[bytes]:
-    """Returns the `stat` of a ContainerProcess. Raises OSError."""
-    return read_process_stat(pid).fields
 
 
 def list_container_processes(programs: Programs) -> Iterator[ContainerProcess]:
@@ -81,7 +54,7 @@ def list_container_processes(programs: Programs) -> Iterator[ContainerProcess]:
             if not home and not is_kernel_thread and entry.stat().st_uid == own_uid:
                 home = _container_directory_in_env(read_proc_file(f"{entry.path}/environ"))
             if home in programs:
-                yield ContainerProcess(home, int(entry.name), stat.fields)
+                yield ContainerProcess(home, int(entry.name))
 
 
 def mark_number(home: str) -> int:

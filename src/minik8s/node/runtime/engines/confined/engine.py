@@ -13,7 +13,6 @@ from minik8s.node.runtime.engines.confined import bundle as bundles
 from minik8s.node.runtime.engines.confined import start
 from minik8s.node.runtime.engines.confined.limits import Confinement
 from minik8s.node.runtime.engines.container_processes import MARK, ContainerProcess, list_container_processes
-from minik8s.node.runtime.engines.cpu_totals import CpuTotals
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
@@ -27,6 +26,7 @@ from minik8s.node.runtime.engines.oci.spec import command_line
 from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
+from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.engines.writable_layer import files_changed_after
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
@@ -37,8 +37,7 @@ class ConfinedEngine:
 
     def __init__(self, programs: SystemPrograms) -> None:
         self._programs = programs
-        self._cpu_totals = CpuTotals()
-        """The CPU time by container: of its processes at the last measurement, and the total since its start."""
+        self._meter = UsageMeter()
 
     def prepare_container(self, bundle: EngineContainerSpec, confinement: Confinement) -> PreparedContainer:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
@@ -47,7 +46,7 @@ class ConfinedEngine:
         return PreparedContainer(SYSTEM_IMAGE_ID, unenforced=unenforced)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
-        self._cpu_totals.forget(bundle.id)
+        self._meter.forget(bundle.id)
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         command = command_line(bundle.config, self._programs.image_config())
@@ -82,13 +81,7 @@ class ConfinedEngine:
         return pids
 
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        usages: dict[str, ContainerResourceUsage] = {}
-        for container_id, process in _processes(containers):
-            if container_id in usages:
-                usages[container_id] += process.usage()
-            else:
-                usages[container_id] = process.usage()
-        return self._cpu_totals.accumulate(usages)
+        return self._meter.measure(self.list_pids(containers))
 
     def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
         return files_changed_after(bundle.home / "pid", bundle.home / "rootfs")

@@ -62,6 +62,7 @@ from minik8s.node.runtime.engines.oci.sandboxes import NetworkedSandboxes
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
+from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.errors import CriCallError, failed_precondition
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
@@ -110,6 +111,7 @@ class OciEngine:
         self._images = ImageServiceWithSystemImage(self._store, clock, options.registry_network)
         self.warnings |= overlay.node_warnings(state.root)
         self._exec_count = 0
+        self._meter = UsageMeter()
         self._memory_limits = MemoryLimitWatcher(_list_pids, self.kill, partial(shared_memory_directory, state))
         self._measures_memory = not self._has_cgroups or "memory" in self._host.missing
 
@@ -209,6 +211,7 @@ class OciEngine:
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self.collect_exit(bundle)
+        self._meter.forget(bundle.id)
         container_cgroups.remove(bundle)
         self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
@@ -296,7 +299,7 @@ class OciEngine:
                     usages[bundle.id] = usage
             elif init_pid := _init_pid(bundle.home):
                 without_cgroup[bundle.id] = init_pid
-        usages |= self._memory_limits.with_files(bundles, processes.usages(without_cgroup))
+        usages |= self._memory_limits.with_files(bundles, self._meter.measure(processes.list_pids(without_cgroup)))
         shown_limits.show_usages(bundles, usages)
         return usages
 

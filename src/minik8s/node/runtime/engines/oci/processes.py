@@ -1,4 +1,4 @@
-"""Kills and measures containers that have no cgroup, by finding the processes in their mount namespaces.
+"""Lists and kills the processes of containers that have no cgroup, by their mount namespaces.
 
 A container has the namespace of its first process, and those that its processes create, as `unshare -m` does.
 """
@@ -6,12 +6,8 @@ A container has the namespace of its first process, and those that its processes
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import reduce
-from operator import add
 
 from minik8s.kit.linux.proc_files import read_mount_namespace
-from minik8s.node.runtime.engines.container_processes import ContainerProcess, read_stat
-from minik8s.node.runtime.engines.engine import ContainerResourceUsage
 from minik8s.node.runtime.engines.kill import kill_processes, parent_pid
 
 
@@ -21,11 +17,6 @@ def kill(first: int) -> None:
         kill_processes(list_pids({"": first})[""])
 
 
-def usage(first: int) -> ContainerResourceUsage | None:
-    """Returns the resource usage of the container's processes and their ended children; None if all have ended."""
-    return usages({"": first}).get("")
-
-
 def list_pids(first_pids: Mapping[str, int]) -> dict[str, Sequence[int]]:
     """Returns the processes of each container. It reads /proc once for all of them."""
     pids = _pids_by_mount_namespace() if first_pids else {}
@@ -33,19 +24,6 @@ def list_pids(first_pids: Mapping[str, int]) -> dict[str, Sequence[int]]:
     for created, creator in _creators(pids, namespaces.values()).items():
         pids[creator] += pids[created]
     return {container: pids.get(namespace, ()) for container, namespace in namespaces.items()}
-
-
-def usages(first_pids: Mapping[str, int]) -> dict[str, ContainerResourceUsage]:
-    """Returns the usage of those containers that still have processes."""
-    totals = {}
-    for container, pids in list_pids(first_pids).items():
-        process_usages = []
-        for pid in pids:
-            with suppress(OSError):
-                process_usages.append(ContainerProcess("", pid, read_stat(pid)).usage())
-        if process_usages:
-            totals[container] = reduce(add, process_usages)
-    return totals
 
 
 def _creators(pids: Mapping[str, Sequence[int]], containers: Iterable[str]) -> dict[str, str]:

@@ -21,7 +21,6 @@ from minik8s.kit.process.python_command import BARE_PYTHON
 from minik8s.kit.rootless import id_mappings
 from minik8s.node.runtime.engines import recursive_readonly, shim, uncancellable_threads, unenforced_security
 from minik8s.node.runtime.engines.container_processes import MARK, has_mark
-from minik8s.node.runtime.engines.cpu_totals import CpuTotals
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
@@ -38,6 +37,7 @@ from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_p
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import shared_processes, single_id, start
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
+from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
@@ -63,7 +63,7 @@ class RootlessImageEngine:
         self._store = store
         self._start_locks: dict[str, asyncio.Lock] = {}
         self._exec_count = 0
-        self._cpu_totals = CpuTotals()
+        self._meter = UsageMeter()
 
     def stop_shared_processes(self, sandbox_id: str) -> None:
         """Ends the PID namespace that the pod's containers share. Does nothing if the pod has none."""
@@ -117,7 +117,7 @@ class RootlessImageEngine:
         return replace(bundle, config=config)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
-        self._cpu_totals.forget(bundle.id)
+        self._meter.forget(bundle.id)
         image_volumes.unmount(bundle.home)
         self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
@@ -197,7 +197,7 @@ class RootlessImageEngine:
         }
 
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        return self._cpu_totals.accumulate(processes.usages(_main_pids(containers)))
+        return self._meter.measure(self.list_pids(containers))
 
     def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
         return overlay.writable_layer(bundle.home)
