@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from minik8s.cluster.processes.runtime_shutdown import skip_grace_periods
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.exit_guard import VARIABLE, delete_at_exit, kill_at_exit
 from minik8s.testing.image_cache import prepare_image_cache
+from minik8s.testing.temporary_directory import choose_temporary_directory
 
 _TEMPORARY_MARK = ".temporary"  # in a data directory that is deleted with its only cluster
 
@@ -71,7 +71,7 @@ def delete_abandoned(*homes: str) -> None:
 
 
 def _test_clusters_home() -> Path:
-    home = Path(tempfile.gettempdir()) / f"minik8s-test-{os.getuid()}"
+    home = choose_temporary_directory() / f"minik8s-test-{os.getuid()}"
     with contextlib.suppress(FileExistsError):
         home.mkdir(mode=0o700)
     info = home.lstat()

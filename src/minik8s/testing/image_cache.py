@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cluster.directory.image_pool import mark_as_cache
+from minik8s.testing.temporary_directory import choose_temporary_directory
 
 
 def prepare_image_cache() -> Path | None:
@@ -21,7 +22,7 @@ def prepare_image_cache() -> Path | None:
         if not cache.is_absolute() or existing.stat().st_uid != os.getuid():  # sudo can keep another user's HOME.
             return None
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        is_beside_clusters = directory.stat().st_dev == Path(tempfile.gettempdir()).stat().st_dev  # as in a container
+        is_beside_clusters = directory.stat().st_dev == choose_temporary_directory().stat().st_dev  # as in a container
         if not (is_beside_clusters or _can_hold_layers(directory)):
             return None
         mark_as_cache(directory)
