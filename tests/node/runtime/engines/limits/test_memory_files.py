@@ -92,3 +92,18 @@ def test_container_with_a_volume_at_dev_shm_does_not_write_to_that_of_its_pod(tm
     files.add(replaced)
     (shared_memory / "file").write_bytes(bytes(MIB))
     assert [sum(files.charges(bundle).values()) for bundle in (plain, replaced)] == [MIB, 0]
+
+
+def test_what_a_container_writes_until_it_is_killed_does_not_count_beside_another_writer(tmp_path: Path) -> None:
+    memory = create_volumes(tmp_path) / "memory"
+    files = MemoryFiles(lambda _: tmp_path / "none")
+    writer, neighbour = container("writer", memory, limit_mib=4), container("neighbour", memory)
+    files.add(writer)
+    files.add(neighbour)
+    (memory / "file").write_bytes(bytes(6 * MIB))
+    files.add(later := container("later", memory))
+    assert [files.uncharged_bytes(bundle) // MIB for bundle in (writer, neighbour, later)] == [6, 6, 0]
+    files.cap(writer, has_written_uncharged=True)
+    (memory / "last").write_bytes(bytes(6 * MIB))
+    files.remove(writer)
+    assert (files.pod_bytes(neighbour), files.charges(neighbour), files.uncharged_bytes(neighbour)) == (4 * MIB, {}, 0)

@@ -3,7 +3,8 @@
 A cgroup charges such a file to the container that has written it, and to its pod for as long as it exists. Without a
 cgroup, only the size of each tmpfs is known. So all of it counts for the pod, and a container is charged for what a
 tmpfs has gained while no other container could write to it. What a container has written beyond its limit, until it
-was killed, counts for nobody: a cgroup would have refused it.
+was killed, counts for nobody: a cgroup would have refused it. Where several containers can write, memory_limits.py
+looks for the writer only when the pod is above its limit.
 """
 
 import os
@@ -27,6 +28,7 @@ class _Tmpfs:
     device: int
     used_bytes: int = 0
     charges: dict[str, int] = field(default_factory=dict)
+    uncharged: dict[str, int] = field(default_factory=dict)  # the growth while it was one of several writers
     caps: dict[str, int] = field(default_factory=dict)  # the highest charges of the containers that are being killed
     excess_bytes: int = 0  # what has been written beyond them
 
@@ -34,8 +36,14 @@ class _Tmpfs:
         """Charges the growth since the last call. Any container may have written the files that are gone."""
         before_bytes, self.used_bytes = self.used_bytes, _used_bytes(self.directory, self.device)
         growth_bytes = self.used_bytes - before_bytes
-        if growth_bytes < 0 or len(self.charges) == 1:
+        writers = self.caps or self.charges  # A container that is being killed for its files may still be writing.
+        if growth_bytes < 0:
             self.charges = {writer: max(0, size + growth_bytes) for writer, size in self.charges.items()}
+            self.uncharged = {writer: max(0, size + growth_bytes) for writer, size in self.uncharged.items()}
+        elif len(writers) == 1:
+            self.charges[next(iter(writers))] += growth_bytes
+        else:
+            self.uncharged |= {writer: self.uncharged.get(writer, 0) + growth_bytes for writer in writers}
         for writer, cap_bytes in self.caps.items():
             self.excess_bytes += max(0, self.charges[writer] - cap_bytes)
             self.charges[writer] = min(self.charges[writer], cap_bytes)
@@ -72,6 +80,7 @@ class MemoryFiles:
         with self._lock:
             for tmpfs in self._settled(bundle):
                 tmpfs.charges.pop(bundle.id, None)
+                tmpfs.uncharged.pop(bundle.id, None)
                 tmpfs.caps.pop(bundle.id, None)
             members = self._members.get(bundle.sandbox_id, set())
             members.discard(bundle.id)
@@ -79,11 +88,14 @@ class MemoryFiles:
                 self._members.pop(bundle.sandbox_id, None)
                 self._file_systems.pop(bundle.sandbox_id, None)
 
-    def cap(self, bundle: EngineContainerSpec) -> None:
+    def cap(self, bundle: EngineContainerSpec, *, has_written_uncharged: bool = False) -> None:
         """Counts no more than its limit for a container that is about to be killed."""
         room_bytes = bundle.config.linux.resources.memory_limit_in_bytes
         with self._lock:
             for tmpfs in self._settled(bundle):
+                if has_written_uncharged and (size := tmpfs.uncharged.get(bundle.id)):
+                    tmpfs.charges[bundle.id] += size
+                    tmpfs.uncharged.clear()
                 if bundle.id in tmpfs.charges:
                     tmpfs.caps[bundle.id] = min(tmpfs.charges[bundle.id], room_bytes)
                     room_bytes -= tmpfs.caps[bundle.id]
@@ -92,6 +104,20 @@ class MemoryFiles:
         """Returns the bytes that a container has written, by the devices on which it has any."""
         with self._lock:
             return {tmpfs.device: size for tmpfs in self._settled(bundle) if (size := tmpfs.charges.get(bundle.id))}
+
+    def charges_of_others(self, bundle: EngineContainerSpec) -> dict[int, int]:
+        """Returns the bytes that the other containers of its pod have written, by device."""
+        with self._lock:
+            return {
+                tmpfs.device: size
+                for tmpfs in self._settled(bundle)
+                if (size := sum(tmpfs.charges.values()) - tmpfs.charges.get(bundle.id, 0))
+            }
+
+    def uncharged_bytes(self, bundle: EngineContainerSpec) -> int:
+        """Returns the size of the files that either this container or another one has written."""
+        with self._lock:
+            return sum(tmpfs.uncharged.get(bundle.id, 0) for tmpfs in self._settled(bundle))
 
     def pod_bytes(self, bundle: EngineContainerSpec) -> int:
         """Returns the size of the files in memory that count for a container's pod."""

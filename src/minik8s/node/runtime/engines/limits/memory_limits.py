@@ -16,7 +16,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.engines.engine import ContainerExit, ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits import shown_limits
 from minik8s.node.runtime.engines.limits.memory_files import MemoryFiles
-from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes
+from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes, written_bytes
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 log = get_logger(__name__)
@@ -70,12 +70,12 @@ class MemoryLimitWatcher:
         self, containers: Sequence[EngineContainerSpec], usages: Mapping[str, ContainerResourceUsage]
     ) -> dict[str, ContainerResourceUsage]:
         """Returns the usages of containers, by ID, with the files in memory of those that are watched. Blocks."""
-        writers = [bundle for bundle in containers if bundle.id in usages and self._files.charges(bundle)]
-        pids = self._list_pids(writers)
+        with_files = [bundle for bundle in containers if bundle.id in usages and self._files.pod_bytes(bundle)]
+        pids = self._list_pids(with_files)
         totals = dict(usages)
-        for bundle in writers:
+        for bundle in with_files:
             usage = usages[bundle.id]
-            used_bytes = usage.memory_bytes + self._unmapped_file_bytes(bundle, pids.get(bundle.id, ()))
+            used_bytes = self._add_files(usage.memory_bytes, bundle, pids.get(bundle.id, ()))
             totals[bundle.id] = replace(usage, memory_bytes=used_bytes, working_set_bytes=used_bytes)
         return totals
 
@@ -104,10 +104,15 @@ class MemoryLimitWatcher:
             shown_limits.show_memory(bundle, self._used_bytes(bundle, pids.get(bundle.id, ())))
 
     def _used_bytes(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
-        return proportional_bytes(pids) + self._unmapped_file_bytes(bundle, pids)
+        return self._add_files(proportional_bytes(pids), bundle, pids)
 
-    def _unmapped_file_bytes(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
-        return sum(max(0, size - mapped_bytes(pids, device)) for device, size in self._files.charges(bundle).items())
+    def _add_files(self, process_bytes: int, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
+        """Counts a file for the container that has written it, in place of those that map it."""
+        own, others = self._files.charges(bundle), self._files.charges_of_others(bundle)
+        used_bytes = process_bytes + sum(own.values())
+        for device in own.keys() | others.keys():
+            used_bytes -= min(mapped_bytes(pids, device), own.get(device, 0) + others.get(device, 0))
+        return max(0, used_bytes)
 
     def _kill_those_above_limit(
         self, containers: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]
@@ -123,8 +128,23 @@ class MemoryLimitWatcher:
         for members in pods.values():
             pod_pids = [pid for bundle in members for pid in pids.get(bundle.id, ())]
             if _exceeds(pod_pids, self._files.pod_bytes(members[0]), members[0].sandbox.linux.resources):
-                # The kernel also chooses the largest, by the memory of its processes.
-                self._kill_for_memory(max(members, key=lambda bundle: proportional_bytes(pids.get(bundle.id, ()))))
+                self._kill_one_of_pod(members, {bundle.id: pids.get(bundle.id, ()) for bundle in members})
+
+    def _kill_one_of_pod(self, members: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]) -> None:
+        """Kills the container that a cgroup would have stopped at its own limit, or else the largest."""
+        # The kernel also chooses by the memory of the processes.
+        largest_first = sorted(members, key=lambda bundle: proportional_bytes(pids[bundle.id]), reverse=True)
+        for bundle in largest_first if _limits_fit_into_pod(members) else ():
+            if self._may_have_written_beyond_limit(bundle, pids[bundle.id]):
+                self._files.cap(bundle, has_written_uncharged=True)
+                self._kill_for_memory(bundle)
+                return
+        self._kill_for_memory(largest_first[0])
+
+    def _may_have_written_beyond_limit(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> bool:
+        uncharged_bytes = self._files.uncharged_bytes(bundle)
+        used_bytes = self._used_bytes(bundle, pids) + min(uncharged_bytes, written_bytes(pids))
+        return uncharged_bytes > 0 and used_bytes > bundle.config.linux.resources.memory_limit_in_bytes
 
     def _kill_for_memory(self, bundle: EngineContainerSpec) -> None:
         with suppress(OSError):  # The limit also holds on a full disk.
@@ -135,6 +155,12 @@ class MemoryLimitWatcher:
 def _exceeds(pids: Sequence[int], file_bytes: int, resources: LinuxContainerResources) -> bool:
     limit_bytes = resources.memory_limit_in_bytes
     return bool(pids) and limit_bytes > 0 and is_above_limit(pids, limit_bytes - file_bytes)
+
+
+def _limits_fit_into_pod(members: Sequence[EngineContainerSpec]) -> bool:
+    """Returns whether the containers of a pod cannot exceed its limit while each keeps its own."""
+    limits = [bundle.config.linux.resources.memory_limit_in_bytes for bundle in members]
+    return all(limits) and sum(limits) <= members[0].sandbox.linux.resources.memory_limit_in_bytes
 
 
 def _is_limited(bundle: EngineContainerSpec) -> bool:
