@@ -237,7 +237,7 @@ def test_busy_container_is_not_killed_for_the_files_of_one_that_may_fill_the_pod
             script = "head -c 50M /dev/zero >/dev/null; echo written; exec sleep 1000"
             busy = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(16))
             script = f'head -c 30M /dev/zero >/dev/shm/file; exec python3 -c "{HOLDER}"'
-            large = await runtime.launch(sandbox, pod, "large", "sh", "-c", script, linux=limited(0))
+            large = await runtime.launch(sandbox, pod, "large", "sh", "-c", script, linux=limited(200))
             await until(lambda: runtime.log_text("web") and runtime.log_text("web", "large").count("holds") == 4)
             await runtime.client.update_sandbox(sandbox, limited(80).resources)
             assert (await runtime.ended("uid-web", large)).reason == "OOMKilled"
