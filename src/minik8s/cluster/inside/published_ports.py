@@ -21,10 +21,8 @@ lazy from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_ac
 lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 
 _LOOPBACK_IP = "127.0.0.1"
-LOCALHOST_IPS = (
-    _LOOPBACK_IP,
-    "::1",
-)  # A server for `localhost` may listen at only one of them, as those of Node.js do.
+# A server for `localhost` may listen at only one of these, as those of Node.js do.
+LOCALHOST_IPS = (_LOOPBACK_IP, "::1")
 _PORT_MAX = 65535
 _CONNECT_TIMEOUT_S = 5.0
 _CHECK_EVERY_S = 0.2
