@@ -858,7 +858,7 @@ FOREIGN_NAMES = frozenset(
     """
     GatewayFrontendClientCertificateValidationInsecureFallback XListType frombuf intern
     loadbalance patchMergeKey patchStrategy pivot_root run_podsandbox sigtimedwait sock_accept stacktrace
-    streamingConnectionIdleTimeout tsc kubectl_version
+    streamingConnectionIdleTimeout tsc kubectl_version binfmt_misc
     CONTAINER Gadget REPLACE_NAMESPACE ReconcileFailed WORKLOAD X_Real_IP X_User __true__ _s a__dash__b cafe gadgets
     widgets
     """.split()  # noqa: SIM905
