@@ -143,3 +143,30 @@ def test_another_node_port_is_no_advice_for_sctp() -> None:
     web = service(ports="port: 8080, nodePort: 30080, protocol: SCTP")
     diagnosis = ask([*web, pod(), warning(web[0], "FailedToServe", "127.0.0.1:30080/SCTP: only TCP and UDP")])
     assert diagnosis.advice == "Use TCP or UDP, or `minik8s up --engine oci`."
+
+
+MEASURED = {"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": 10}}}
+
+
+@pytest.mark.parametrize(
+    ("reason", "second_metric", "is_healthy"),
+    [
+        ("FailedComputeMetricsReplicas", MEASURED, True),
+        ("FailedGetResourceMetric", MEASURED, True),
+        ("FailedGetScale", MEASURED, True),
+        ("FailedGetResourceMetric", {"type": "Resource"}, False),
+        ("FailedUpdateStatus", MEASURED, False),
+    ],
+)
+def test_late_warning_of_an_autoscaler_counts_unless_its_status_shows_that_step_to_work(
+    reason: str, second_metric: Document, is_healthy: bool
+) -> None:
+    spec = "spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}}"
+    scaler = document("autoscaling/v2/HorizontalPodAutoscaler", "web", spec)
+    conditions = [{"type": name, "status": "True"} for name in ("AbleToScale", "ScalingActive")]
+    for condition in conditions:
+        condition["lastTransitionTime"] = "2030-01-01T00:00:00Z"
+    scaler["status"] = {"conditions": conditions, "currentMetrics": [MEASURED, second_metric]}
+    answer = ask([scaler, *workload("Deployment", pod(state=RUNNING)), warning(scaler, reason)])
+    assert answer.is_healthy == is_healthy
+    assert (reason in answer.cause) != is_healthy

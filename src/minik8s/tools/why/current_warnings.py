@@ -11,7 +11,7 @@ from minik8s.api.documents import Document, last_seen, name_of, namespace_of, st
 from minik8s.api.nodes.runtime_version import has_pod_networks
 from minik8s.tools.why.answers.diagnosis import Diagnosis, Level, gravest, unknown_diagnosis
 from minik8s.tools.why.answers.start_times import whole_seconds
-from minik8s.tools.why.objects.cluster_objects import ClusterObjects, display_name
+from minik8s.tools.why.objects.cluster_objects import ClusterObjects, condition_or_empty, display_name
 from minik8s.tools.why.objects.conditions import conditions_of
 from minik8s.tools.why.objects.event_log import events_of, warnings_of
 from minik8s.tools.why.objects.observations import are_pods_simulated
@@ -21,6 +21,7 @@ _CURRENT_S = 300  # Kubernetes writes a lasting warning at least this often.
 _UNSERVED_S = 330  # The proxy tries once a minute, so the limit on events delays its warning a little longer.
 _FIRST_UNPRIVILEGED_PORT = 1024
 _FRONTEND = re.compile(r"\S+:(?P<port>[0-9]{1,5})/(?P<protocol>\w+): (?P<why>.*)")  # 10.0.0.7:80/TCP: in use
+_FAILED_METRIC = re.compile(r"FailedGet\w+Metric|FailedComputeMetricsReplicas")
 _RETRIED = "The proxy takes a free port within seconds, but its warning counts for about five more minutes."
 _TAKEN_PORT = f"Stop the program that has this port. A pod must listen on $POD_IP, not on all addresses. {_RETRIED}"
 
@@ -88,9 +89,7 @@ def _word_unserved_port(why: str, number: int, protocol: str, *, is_taken: bool,
 def _current_warning(document: Document, objects: ClusterObjects, now_s: float | None) -> Document | None:
     events = events_of(document, objects)
     warnings = [event for event in warnings_of(document, objects) if event.get("reason") != "FailedToServe"]
-    if document["kind"] == "PersistentVolumeClaim" and status_of(document).get("phase") == "Bound":
-        # Events are written in the background, so this one can arrive after the claim has got its volume.
-        warnings = [event for event in warnings if event.get("reason") != "ProvisioningFailed"]
+    warnings = [event for event in warnings if not _has_succeeded_since(event.get("reason") or "", document)]
     warning = max(warnings, key=_moment_of_event, default=None)
     if warning is None or _is_older(warning, _CURRENT_S, now_s):
         return None
@@ -99,6 +98,23 @@ def _current_warning(document: Document, objects: ClusterObjects, now_s: float |
     changes = [_moment(time, document) for time in times]
     changes += [_moment_of_event(event) for event in events if event.get("type") != "Warning"]
     return warning if all(change < _moment_of_event(warning) for change in changes) else None
+
+
+def _has_succeeded_since(reason: str, document: Document) -> bool:
+    """Whether the status shows that the step works of which a warning tells.
+
+    Events are written in the background, so a warning can arrive after the status that ends it.
+    """
+    status = status_of(document)
+    if document["kind"] == "PersistentVolumeClaim":
+        return reason == "ProvisioningFailed" and status.get("phase") == "Bound"
+    if document["kind"] != "HorizontalPodAutoscaler":
+        return False
+    if reason == "FailedGetScale":
+        return condition_or_empty(document, "AbleToScale").get("status") == "True"
+    metrics = status.get("currentMetrics") or ()  # One that has failed has only its type.
+    has_all_metrics = bool(metrics) and all(metric.keys() - {"type"} for metric in metrics)
+    return has_all_metrics and _FAILED_METRIC.fullmatch(reason) is not None
 
 
 def _is_older(event: Document, age_s: int, now_s: float | None) -> bool:
