@@ -31,6 +31,7 @@ from tests.released.releases import RELEASES, Release
 
 pytestmark = pytest.mark.long
 
+_OLD_MODEL = "NodeAllocatableResourceMapping"
 # So few entries make each member write snapshots, and drop a part of its log.
 FLAGS = ("--engine=fake", "--stores=3", "--apiservers=1", "--nodes=1", "--extra-config=store.snapshot-count=100")
 OBJECTS = [
@@ -50,6 +51,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def unpack_source(release: Release, folder: Path) -> None:
     """Writes a release into `folder`, so that Python finds it in `src`."""
     release.unpack(folder, "src", "pyproject.toml")
+    # Releases up to 0.3.0 import a model that lightkube-models has renamed. No object of these tests has that field.
+    for file in folder.glob("src/minik8s/control/apiserver/bodies/*.py"):
+        if f"DeviceCapacity, {_OLD_MODEL}\n" in (text := file.read_text()):
+            file.write_text(text.replace(f", {_OLD_MODEL}\n", f", NodeAllocatableMapping as {_OLD_MODEL}\n"))
     metadata = folder / "src" / f"minik8s-{release.version}.dist-info"  # Otherwise it reports the installed version.
     metadata.mkdir(exist_ok=True)
     shutil.copy(Path(__file__).with_name("missing_calls.py"), folder / "src/sitecustomize.py")
