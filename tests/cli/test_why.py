@@ -1,6 +1,7 @@
 """The output of `minik8s why`."""
 
 import json
+import socket
 from pathlib import Path
 
 import pytest
@@ -80,3 +81,16 @@ def test_as_group_flag_without_an_impersonated_user_is_rejected(tmp_path: Path) 
     kubeconfig.write_text("clusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}]")
     result = CliRunner().invoke(command, ["--as-group=g", f"--kubeconfig={kubeconfig}", "list", "pods"])
     assert "without impersonating a user" in result.output
+
+
+def test_advice_for_a_stopped_cluster_has_a_line_of_its_own(tmp_path: Path) -> None:
+    kubeconfig = tmp_path / "config"
+    with socket.socket() as silent:
+        silent.bind(("127.0.0.1", 0))
+        server = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        kubeconfig.write_text(
+            f"clusters: [{{name: c, cluster: {{server: '{server}'}}}}]\n"
+            "contexts: [{name: c, context: {cluster: c}}]\ncurrent-context: c"
+        )
+        result = CliRunner().invoke(command, [f"--kubeconfig={kubeconfig}"])
+    assert result.stderr.splitlines()[1:] == ["If it is a minik8s cluster, start it again with: minik8s up"]

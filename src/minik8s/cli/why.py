@@ -24,7 +24,7 @@ from minik8s.cli.why_images import with_older_image, with_older_images
 from minik8s.client.blocking.clientconfig import AccessSettings
 from minik8s.client.blocking.errors import CommandError
 from minik8s.client.blocking.session import ApiSession
-from minik8s.kit.data.terminal_text import to_printable_line
+from minik8s.kit.data.terminal_text import to_printable_line, to_printable_lines
 from minik8s.tools.why.answers.diagnosis import Diagnosis, Level, TriedRequest
 from minik8s.tools.why.diagnosis_runner import diagnose_denied_action, diagnose_object, diagnose_url
 from minik8s.tools.why.network.url_requests import PublishedAddresses
@@ -194,7 +194,7 @@ def command(
         if isinstance(diagnosis, Survey):
             diagnosis = with_older_images(diagnosis, session)
     except CommandError as error:
-        click.echo(to_printable_line(error.printed_text()), err=True)
+        click.echo(to_printable_lines(error.printed_text()), err=True)
         if faults:
             click.echo(to_printable_line(describe_lasting_faults(faults)), err=True)
         sys.exit(error.exit_code)
