@@ -80,3 +80,22 @@ def test_registry_with_an_unknown_ca_needs_that_certificate(policy: str, is_roll
     answer = ask([*documents, own_node()])
     assert "~/.config/minik8s/certs.d/registry.test:5000/ca.crt" in answer.advice and not answer.fix
     assert "minik8s" not in ask([*documents, node()]).advice
+
+
+@pytest.mark.parametrize("policy", ["Always", "IfNotPresent"])
+@pytest.mark.parametrize(
+    ("message", "spec", "advice"),
+    [
+        ("no basic auth credentials", "", "create secret docker-registry NAME --docker-server=registry.test:5000 "),
+        ("401 Unauthorized", "imagePullSecrets: [{name: s}]", "the user and password in imagePullSecrets"),
+        ("no route", "", "nodes can reach"),
+    ],
+)
+def test_advice_is_about_the_login_if_the_registry_denies(policy: str, message: str, spec: str, advice: str) -> None:
+    state = {"state": {"waiting": {"reason": "ErrImagePull", "message": message}}}
+    auths = '{"auths": {"registry.test:5000": {}}}'
+    login = secret("s", "kubernetes.io/dockerconfigjson", **{".dockerconfigjson": auths})
+    web = pod("web", f"image: 'registry.test:5000/web:1', imagePullPolicy: {policy}", spec=spec, state=state)
+    answer = ask([web, own_node(), *[login] * bool(spec)])
+    assert advice in answer.advice
+    assert ("nodes can reach" in answer.advice) == (message == "no route")

@@ -16,7 +16,13 @@ from minik8s.tools.why.objects.previous_revision import UNDO_ADVICE
 _NEVER = "the image {image} is not on the node, and imagePullPolicy Never forbids pulling it"
 _NOT_PULLED = "the image {image} cannot be pulled{error_note}"
 _LOAD = "minik8s image load {image_argument}"
-_CHECK = "Check that the image {image} exists, and that nodes can reach its registry."
+_CHECK = "Check that the image {image} exists{access_advice}."
+_REACH = ", and that nodes can reach its registry"
+_CHECK_LOGIN = ", and that the user and password in imagePullSecrets may pull it"
+_ADD_LOGIN = (
+    ". If it is private, run `kubectl -n {namespace} create secret docker-registry NAME --docker-server={registry} "
+    "--docker-username=USER --docker-password=PASSWORD`, and add that Secret to imagePullSecrets"
+)
 _ALWAYS = "the imagePullPolicy Always, the default for the tag latest, pulls even an image that is loaded"
 
 
@@ -46,7 +52,7 @@ class ImageFault(Enum):
     ALWAYS_PULLED = Wording(
         _NOT_PULLED + "{secrets_note}{namesake_note}",
         advice=f"A loaded image needs IfNotPresent, because {_ALWAYS}. To load it, run `{_LOAD}`. If it should come "
-        "from a registry instead, check its name, and that nodes can reach the registry.",
+        "from a registry instead, check its name{access_advice}.",
         assumption="you have loaded the image, and it should run without a pull",
     )
     PULLED_AGAIN = Wording(
@@ -70,8 +76,10 @@ class ImageFact(msgspec.Struct, frozen=True):
     error: str = ""  # the root cause in the message of the runtime
     meant_image: str = ""
     registry: str = ""
+    namespace: str = ""
     secret: str = ""
-    lacks_secrets: bool = False  # whether the registry denies access, and the pod has no imagePullSecrets
+    is_denied: bool = False  # Docker Hub also denies access to an image that does not exist.
+    has_secrets: bool = False  # whether the pod has imagePullSecrets
     namesakes: Sequence[str] = ()  # the images of the nodes that only differ in their tag or registry
 
     def diagnosis(self) -> Diagnosis:
@@ -81,6 +89,12 @@ class ImageFact(msgspec.Struct, frozen=True):
             self.fix,
             image_argument=shlex.quote(self.image),
             error_note=f": {self.error}" if self.error else "",
-            secrets_note=". The pod has no imagePullSecrets" if self.lacks_secrets else "",
+            secrets_note=". The pod has no imagePullSecrets" if self.is_denied and not self.has_secrets else "",
+            access_advice=self._access_advice(),
             namesake_note=f". Nodes have {', '.join(self.namesakes[:3])}" if self.namesakes else "",
         )
+
+    def _access_advice(self) -> str:
+        if not self.is_denied:
+            return _REACH
+        return _CHECK_LOGIN if self.has_secrets else _ADD_LOGIN.format(namespace=self.namespace, registry=self.registry)

@@ -72,10 +72,10 @@ def _failed_pull(image: str, message: str) -> ImageFact:
 def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects) -> ImageFact:
     pod = use.pod
     image = use.container["image"]
-    fact = partial(replace, _failed_pull(image, message))
+    fact = partial(replace, _failed_pull(image, message), registry=registry_of(image), namespace=namespace_of(pod))
     is_in_minik8s = runs_in_minik8s(pod, objects)
     if is_in_minik8s and _UNKNOWN_CA in message:
-        return fact(fault=ImageFault.UNKNOWN_CA, registry=registry_of(image))
+        return fact(fault=ImageFault.UNKNOWN_CA)
 
     is_denied = bool(_DENIED.search(message))
     if is_denied and (secret := _unused_pull_secret(pod, objects)):
@@ -92,7 +92,7 @@ def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects)
         fault = ImageFault.NEW_AND_ALWAYS_PULLED if is_always_pulled and is_in_minik8s else ImageFault.NEW_IN_REVISION
         return fact(fault=fault, fix=undo)
 
-    fact = partial(fact, lacks_secrets=is_denied and not pod["spec"].get("imagePullSecrets"))
+    fact = partial(fact, is_denied=is_denied, has_secrets=bool(pod["spec"].get("imagePullSecrets")))
     namesakes = _namesakes(image, present)
     # A Node lists its images late, and only the largest ones. So an image that it does not list can be there.
     if is_always_pulled and (is_present or is_in_minik8s):
