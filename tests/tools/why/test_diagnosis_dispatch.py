@@ -62,6 +62,8 @@ def ended(reason: str, code: int) -> Document:
 
 REFUSED = event("Unhealthy", "Liveness probe failed: dial tcp 10.0.0.1:80: connect: connection refused")
 SHELL = {"command": ["sh", "-c", "serve"]}
+NOT_IN_PATH = 'unable to start container process: exec: "slep": executable file not found in $PATH'
+NOT_AT_PATH = 'unable to start container process: exec: "/app/serve": stat /app/serve: no such file or directory'
 HOOK = {"lifecycle": {"postStart": {"exec": {"command": ["false"]}}}}
 PROBE = {"livenessProbe": {"tcpSocket": {"port": 80}}}
 SECRET = {
@@ -94,6 +96,8 @@ EVICTED = "The node was low on resource: memory. Container c was using 900Mi, re
         (pod_with(waiting("RunContainerError", "internal error in StartContainer"), SHELL), [], "internal error", ""),
         (pod_with(waiting("RunContainerError", "mount /data: no such file"), SHELL), [], "mount /data", ""),
         (pod_with(waiting("RunContainerError", 'exec: "sh": not found'), SHELL), [], "no program 'sh'", "replace"),
+        (pod_with(waiting("RunContainerError", NOT_IN_PATH), {"args": ["slep", "9"]}), [], "no program 'slep'", ""),
+        (pod_with(waiting("RunContainerError", NOT_AT_PATH)), [], "no program '/app/serve'", ""),
         (pod_with(waiting("PostStartHookError", "exited with 1"), HOOK), [], "the postStart hook", '"lifecycle":{}'),
         (pod_with(waiting("ErrImageNeverPull")), [], "imagePullPolicy Never forbids", "IfNotPresent"),
         (

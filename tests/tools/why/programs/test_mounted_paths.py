@@ -86,3 +86,11 @@ def test_fs_group_is_proposed_only_to_a_pod_that_lacks_it(context: str, advice: 
 def test_open_key_in_a_volume_without_modes_is_not_put_down_to_a_default_mode() -> None:
     answer = ask([pod("web", MOUNT, "volumes: [{name: v, emptyDir: {}}]", CRASHED)], {"web/c": SSH})
     assert "has the mode" not in answer.cause and not answer.fix
+
+
+@pytest.mark.parametrize("command", ["command: [/entry.sh]", "command: [entry.sh]", "args: [/entry.sh]"])
+def test_script_without_its_interpreter_is_not_called_missing(command: str) -> None:
+    message = "unable to start container process: exec /entry.sh: no such file or directory"
+    state = {"state": {"waiting": {"reason": "RunContainerError", "message": message}}}
+    answer = ask([pod("web", command, state=state)])
+    assert "no program" not in answer.cause and "its line ends" in answer.advice

@@ -179,7 +179,7 @@ def diagnose_dropped_privileges(container: ContainerContext) -> Diagnosis | None
 
 def diagnose_architecture(container: ContainerContext) -> Diagnosis | None:
     """Returns the answer if the kernel does not know the format of the program."""
-    if container.reports(r"^exec \S+: no such file"):
+    if container.reports(r"(^|: )exec \S+: no such file"):
         why = "the kernel also reports this for a file that exists, if the image lacks its loader or its interpreter"
         advice = "Check its first line and its line ends, or build it for the C library of the image."
         return hint_diagnosis(why, advice=advice)

@@ -46,6 +46,11 @@ class ContainerFault(Enum):
     UNSPLIT_COMMAND = Wording(_NO_PROGRAM + ": the command is not split into words")
     NO_PROGRAM_IN_REVISION = Wording(_NO_PROGRAM, advice=UNDO_ADVICE)
     NO_PROGRAM = Wording(_NO_PROGRAM, assumption="the image's own command is right")
+    NO_PROGRAM_WITHOUT_COMMAND = Wording(
+        _NO_PROGRAM,
+        advice="The container has no command, so the name comes from its args or from the image's own command. "
+        "Correct it there, or add the program to the image.",
+    )
 
     # It is stopped from outside.
     FAILED_HOOK = Wording(

@@ -43,6 +43,7 @@ _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
 _KILLED = (137, 143)
 _STOPPED = (0, *_KILLED, 255)  # the exit codes that a container can have after it was stopped from outside
 _NO_PROGRAM = re.compile(r"no such file|not found|cannot find", re.IGNORECASE)
+_NAMED_PROGRAM = re.compile(r'exec: "(?P<program>[^"]+)": (executable file not found|stat .*: no such file)')
 _JAVA_HEAP = re.compile(r"-Xmx(?P<number>\d{1,9})(?P<unit>[mMgG])")  # -Xmx512m
 
 
@@ -135,12 +136,16 @@ def _diagnose_start_failure(container: ContainerContext, message: str) -> Diagno
         cause = diagnose_command_words(container)
     else:
         cause = diagnose_paths(container) or diagnose_unexpanded_variables(container)
+    cause = cause or diagnose_architecture(container)
     names_program = program and re.search(rf"[\s\"']{re.escape(program)}[\\\"':]", f" {message}:")
     if names_program and _NO_PROGRAM.search(message) and not cause:
         return _missing_program(container).diagnosis().with_named("command")
+    if not program and not cause and (missing := _NAMED_PROGRAM.search(message)):
+        fact = ContainerFact(ContainerFault.NO_PROGRAM_WITHOUT_COMMAND, container, program=missing["program"])
+        return fact.diagnosis()
     fault = ContainerFault.NO_COMMAND if "no command specified" in message else ContainerFault.RUNTIME_ERROR
     symptom = ContainerFact(fault, container, message=message).diagnosis()
-    return explained_symptom(symptom, cause or diagnose_architecture(container))
+    return explained_symptom(symptom, cause)
 
 
 def _missing_program(container: ContainerContext) -> ContainerFact:

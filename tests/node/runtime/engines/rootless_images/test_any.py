@@ -172,3 +172,27 @@ def test_pod_starts_where_parts_of_proc_and_sys_are_covered_as_in_containers(
 
     (tmp_path / "mine").touch()
     asyncio.run(main())
+
+
+def test_script_whose_interpreter_is_missing_is_not_reported_as_missing_itself(tmp_path: Path) -> None:
+    scripts = tmp_path / "scripts"
+    scripts.mkdir()
+    (scripts / "run.sh").write_bytes(b"#!/bin/sh\r\ntrue\r\n")
+    (scripts / "run.sh").chmod(0o755)
+    errors = {
+        "/tmp/s/run.sh": "exec /tmp/s/run.sh: no such file or directory",
+        "run.sh": "exec /tmp/s/run.sh: no such file or directory",
+        "/tmp/s/other.sh": 'exec: "/tmp/s/other.sh": stat /tmp/s/other.sh: no such file or directory',
+    }
+
+    async def main() -> None:
+        async with running_runtime(tmp_path / "node") as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            mounts = [cri.Mount(container_path="/tmp/s", host_path=str(scripts))]
+            for number, (program, error) in enumerate(errors.items()):
+                with pytest.raises(CriError, match=error):
+                    await runtime.launch(sandbox, pod, f"m{number}", program, mounts=mounts, env={"PATH": "/tmp/s"})
+
+    (tmp_path / "node").mkdir()
+    asyncio.run(main())

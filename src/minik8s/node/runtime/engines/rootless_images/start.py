@@ -427,9 +427,20 @@ def _exec_program(spec: About, cgroups: list[int]) -> NoReturn:
     try:
         os.execvpe(program or "/", spec["args"], environment)  # noqa: S606 (what the pod or its image says)
     except (OSError, ValueError) as error:
-        is_missing = "/" not in program and (isinstance(error, FileNotFoundError) or not program)
-        reason = "executable file not found in $PATH" if is_missing else getattr(error, "strerror", str(error)).lower()
+        if isinstance(error, FileNotFoundError) or not program:
+            raise ValueError(_missing_file_message(program, environment)) from error
+        reason = getattr(error, "strerror", str(error)).lower()
         raise ValueError(f'exec: "{program}": {reason}') from error
+
+
+def _missing_file_message(program: str, environment: dict[str, str]) -> str:
+    """Tells a missing program from a missing interpreter, as runc does. The kernel reports the same error for both."""
+    paths = [program] if "/" in program else [f"{entry}/{program}" for entry in os.get_exec_path(environment)]
+    if path := next(filter(os.path.isfile, paths), None):
+        return f"exec {path}: no such file or directory"
+    if "/" in program:
+        return f'exec: "{program}": stat {program}: no such file or directory'
+    return f'exec: "{program}": executable file not found in $PATH'
 
 
 def _open_cgroups(spec: About) -> list[int]:
