@@ -57,3 +57,11 @@ def test_check_that_nothing_is_lost_needs_a_write(written: str, tmp_path: Path) 
     (check,) = {line for line in lines if 'echo "nothing is lost"' in line}
     output, _ = tutorials.run(f"kubectl() {{ cat acknowledged.txt; }}; {check}", tmp_path, tmp_path)
     assert ("nothing is lost" in output) == bool(written)
+
+
+def test_all_files_are_written_if_nobody_reads_the_output(tmp_path: Path) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    with os.fdopen(writer, "w") as closed_pipe:
+        subprocess.run([Path(sys.executable).with_name("minik8s"), "examples", tmp_path], stdout=closed_pipe)
+    assert len(list(tmp_path.iterdir())) == len(list(tutorials.FOLDER.iterdir()))

@@ -8,6 +8,7 @@ import click
 
 _EXAMPLES = Path(__file__).parent.parent / "examples"
 _ANY_PYTHON = "#!/usr/bin/env python3\n"
+_KEPT = "  kept your version of {path}; to get the original, delete it and run this command again"
 
 
 @click.command()
@@ -22,11 +23,14 @@ def command(directory: Path) -> None:
     minik8s examples
     cd minik8s-examples/first-cluster
     """
+    lines = []
     for tutorial in sorted(_EXAMPLES.iterdir()):
-        click.echo(directory / tutorial.name)
+        lines.append(str(directory / tutorial.name))
         for source in sorted(tutorial.rglob("*")):
-            if source.suffix in {".py", ".yaml"}:
-                _write(directory / source.relative_to(_EXAMPLES), _with_own_python(source.read_text("utf-8")))
+            path = directory / source.relative_to(_EXAMPLES)
+            if source.suffix in {".py", ".yaml"} and not _write(path, _with_own_python(source.read_text("utf-8"))):
+                lines.append(_KEPT.format(path=path))
+    click.echo("\n".join(lines))  # This comes last, because a reader such as `head` ends the command when it exits.
 
 
 def _with_own_python(text: str) -> str:
@@ -38,13 +42,13 @@ def _with_own_python(text: str) -> str:
     return f"#!{python}\n{text.removeprefix(_ANY_PYTHON)}"
 
 
-def _write(path: Path, text: str) -> None:
+def _write(path: Path, text: str) -> bool:
+    """Writes a file unless it exists. Returns whether it has this text now."""
     try:
         if not path.exists():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch(0o777 if text.startswith("#!") else 0o666)
             path.write_text(text, "utf-8")
-        elif path.read_bytes() != text.encode():
-            click.echo(f"  kept your version of {path}; to get the original, delete it and run this command again")
+        return path.read_bytes() == text.encode()
     except OSError as error:
         raise click.ClickException(f"cannot write {path}: {error.strerror}") from error
