@@ -1,7 +1,6 @@
 """What a change finds out before it begins."""
 
 import socket
-from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -14,6 +13,8 @@ from minik8s.cluster.directory.record import NodeSettings, PublishedPort
 from minik8s.kit.linux.node_mounts import NodeMount
 from tests.cluster.factories import recorded, wanted
 from tests.helpers.ports import free_port
+
+_SOCKET_TYPES = {"TCP": socket.SOCK_STREAM, "UDP": socket.SOCK_DGRAM}
 
 
 def test_udp_port_of_another_program_is_refused_although_the_cluster_has_its_number_for_tcp(tmp_path):
@@ -37,9 +38,15 @@ def test_udp_port_of_another_program_is_refused_although_the_cluster_has_its_num
         ("0.0.0.0", "127.0.0.1", "", ""),
     ],
 )
-def test_port_moves_only_to_an_address_at_which_it_is_free(tmp_path, old, new, other, error):
-    port = PublishedPort(old, free_port("0.0.0.0"), 30080)
-    with socket.create_server((old, port.port)), socket.create_server((other, port.port)) if other else nullcontext():
+@pytest.mark.parametrize("protocol", ["TCP", "UDP"])
+def test_port_moves_only_to_an_address_at_which_it_is_free(tmp_path, protocol, old, new, other, error):
+    with socket.socket(type=_SOCKET_TYPES[protocol]) as own, socket.socket(type=_SOCKET_TYPES[protocol]) as foreign:
+        port = PublishedPort(old, free_port("0.0.0.0"), 30080, protocol=protocol)
+        for server, ip in ((own, old), (foreign, other)):
+            if ip:
+                server.bind((ip, port.port))
+                if protocol == "TCP":
+                    server.listen()
         moved = recorded(published_ports=[replace(port, ip=new)])
         found = preview._new_port_error(recorded(published_ports=[port]), moved, tmp_path / "a")
     assert error in found and bool(found) == bool(error)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record import INGRESS_LISTENERS, PublishedPort
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.kit.linux import tcp_listeners
+from minik8s.kit.linux import tcp_listeners, udp_sockets
 from minik8s.kit.net.own_address import EVERY_ADDRESS
 from minik8s.kit.rootless.port_owners import ipv6_loopback_port_owner, port_owner
 
@@ -82,15 +82,17 @@ def moving_error(published: PublishedPort, own_ips: Collection[str]) -> str:
     elif published.ip != EVERY_ADDRESS:
         error = _bind_error(published)
     else:
-        errors = (_bind_error(replace(published, ip=ip)) for ip in _tcp_listener_ips(published) - set(own_ips))
+        errors = (_bind_error(replace(published, ip=ip)) for ip in _listener_ips(published) - set(own_ips))
         error = next(filter(None, errors), "")
     return error and f"{published.setting}: {error}"
 
 
-def _tcp_listener_ips(published: PublishedPort) -> set[str]:
-    """Return the IPv4 addresses at which programs listen at the number of a TCP port."""
-    if published.protocol == "TCP":
-        with suppress(OSError), tcp_listeners.open_diag_socket() as diag:
+def _listener_ips(published: PublishedPort) -> set[str]:
+    """Return the IPv4 addresses at which programs have the number of a port, with its protocol."""
+    with suppress(OSError):
+        if published.protocol == "UDP":
+            return udp_sockets.list_bound_ips(published.port)
+        with tcp_listeners.open_diag_socket() as diag:
             listeners = tcp_listeners.list_listeners(diag)
             return {listener.ip for listener in listeners if listener.port == published.port and ":" not in listener.ip}
     return set()
