@@ -33,6 +33,13 @@ listener = socket.create_server(("", 7000))
 while True:
     threading.Thread(target=echo, args=(listener.accept()[0],)).start()
 """
+_ONE_AVOIDED_NODE = """
+kind: Cluster
+apiVersion: kind.x-k8s.io/v1alpha4
+nodes:
+- kubeadmConfigPatches:
+  - "{kind: InitConfiguration, nodeRegistration: {taints: [{key: old, effect: PreferNoSchedule}]}}"
+"""
 _CONNECT = "exec 3<>/dev/tcp/$0/$1 && echo connected"
 
 
@@ -80,7 +87,10 @@ def taints_by_node(owned: Rootless) -> dict[str, list[str]]:
 
 
 def start_with_echo(owned: Rootless, port: int) -> None:
-    owned.up("--stores=1", "--apiservers=1", "--nodes=1", f"--publish={port}:{_NODE_PORT}")
+    file = owned.data_directory / "cluster.yaml"
+    file.write_text(_ONE_AVOIDED_NODE)
+    owned.up(f"--config={file}", "--stores=1", "--apiservers=1", f"--publish={port}:{_NODE_PORT}")
+    owned.kubectl("taint", "nodes", "node-0", "old-")  # No change by flags may bring it back, nor its completion.
     container = {"image": "any", "command": ["python3", "-c", _ECHO]}
     container["readinessProbe"] = {"tcpSocket": {"port": 7000}, "periodSeconds": 1, "timeoutSeconds": 30}
     pod = pod_document(

@@ -92,7 +92,7 @@ def start_cluster(
         if load_cluster(directory):
             adapt_to_place(directory)  # First, so that a failed start does not bring the old paths back.
         previous = load_cluster(directory)
-        if previous and (settings.node_settings or not _keeps_live_settings(previous, settings)):
+        if previous and (settings.restates_nodes or not _keeps_live_settings(previous, settings)):
             check_change(directory, settings)
         if previous and (converted := file_permissions.with_ignored_permissions(settings, previous, directory)):
             settings = converted
@@ -103,7 +103,9 @@ def start_cluster(
                 _prepare_first_start(cluster, directory, fill_store, wait_s)
             elif steps := part_steps(previous.possible_states, cluster):
                 report_steps(steps, progress.print_line)
-            launcher = ClusterLauncher(cluster, directory, progress, stores=settings.stores)
+            launcher = ClusterLauncher(
+                cluster, directory, progress, stores=settings.stores, restates_nodes=settings.restates_nodes
+            )
             try:
                 return launcher, launcher.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
             except BaseException as error:
@@ -179,13 +181,20 @@ class ClusterLauncher:
     """Starts a cluster that has a record, or checks one that is running."""
 
     def __init__(
-        self, cluster: Cluster, directory: Path, progress: StartupProgress, *, stores: int | None = None
+        self,
+        cluster: Cluster,
+        directory: Path,
+        progress: StartupProgress,
+        *,
+        stores: int | None = None,
+        restates_nodes: bool = False,
     ) -> None:
-        """`stores` is the requested number of stores, if it should change."""
+        """`stores` is the requested number of stores, if it should change. `restates_nodes` is that of the settings."""
         self.cluster = with_known_members(cluster, directory)
         self._directory = directory
         self._progress = progress
         self._stores = stores
+        self._restates_nodes = restates_nodes
         self._kubeconfig = kubeconfig_path(cluster, directory)
 
     def is_running(self) -> bool:
@@ -292,7 +301,9 @@ class ClusterLauncher:
         """Give the Nodes of a cluster that has started the labels and taints of its record."""
         if self.cluster.unfinished:
             with closing(admin_api(self.cluster, self._directory, keep_alive=True)) as api:
-                finish_node_objects(api, self.cluster, self._directory, wait_s, was_running=False)
+                finish_node_objects(
+                    api, self.cluster, self._directory, wait_s, was_running=False, restates=self._restates_nodes
+                )
             self.cluster = msgspec.structs.replace(self.cluster, unfinished=[])
 
     def _convert_and_start_nodes(

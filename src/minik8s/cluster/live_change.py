@@ -53,8 +53,7 @@ def change_running_cluster(
         report("completing a change that was interrupted")
     report_steps(steps, report)
     with closing(admin_api(stored, directory, keep_alive=True)) as api:
-        restates = bool(settings.node_settings or stored.unfinished)
-        _LiveChange(directory, api, report, wait_s, settings, restates).run(wanted)
+        _LiveChange(directory, api, report, wait_s, settings).run(wanted)
 
 
 def check_change(directory: Path, settings: RequestedSettings) -> ClusterChange:
@@ -75,7 +74,7 @@ def report_steps(steps: list[PartStep], report: Callable[[str], None]) -> None:
 
 
 def finish_node_objects(
-    api: RestClient, cluster: Cluster, directory: Path, wait_s: float, *, was_running: bool, restates: bool = True
+    api: RestClient, cluster: Cluster, directory: Path, wait_s: float, *, was_running: bool, restates: bool
 ) -> None:
     """Complete a change whose components run already. Raises StartupError, ClusterError, OSError."""
     update = partial(update_nodes, api, cluster, was_running=was_running, restates=restates)
@@ -98,7 +97,6 @@ class _LiveChange:
     report: Callable[[str], None]
     wait_s: float
     settings: RequestedSettings
-    restates: bool  # whether the Nodes get back the stated labels and taints that clients have removed
 
     def run(self, wanted: LiveSettings) -> None:
         cluster = begin_live_change(self.directory, wanted)
@@ -106,9 +104,9 @@ class _LiveChange:
             try:
                 self._drain(leaving)
             except (StartupTimeoutError, ClusterError) as error:
-                self._apply(cluster.heading_for(cluster.live_settings))
+                self._apply(cluster.heading_for(cluster.live_settings), restates=False)
                 raise ClusterError(f"{error}\nThe cluster keeps its nodes and its other settings.") from error
-        self._apply(cluster.with_live_settings(wanted))
+        self._apply(cluster.with_live_settings(wanted), restates=self.settings.restates_nodes)
 
     def _drain(self, nodes: list[str]) -> None:
         drain = NodeDrain(self.api, nodes, self.report)
@@ -126,7 +124,7 @@ class _LiveChange:
         if refusals := preview_change(self.directory, self.settings).refusals:
             raise ClusterError("\n".join(refusals))
 
-    def _apply(self, cluster: Cluster) -> None:
+    def _apply(self, cluster: Cluster, *, restates: bool) -> None:
         """Bring all parts to a record that is `heading_for` its own settings."""
         save_cluster(cluster, self.directory)
         self._wait(partial(ensure_mapped_ports_rbac, self.api, cluster), "the proxy's rights")
@@ -136,7 +134,7 @@ class _LiveChange:
                 create = partial(self.api.create, NODES.path(), new_node(cluster, node))
                 _repeat_request(create, f"the Node {cluster.registered_name(node)}", self.directory, self.wait_s)
         update_components(with_known_members(cluster, self.directory), self.directory, self._wait)
-        finish_node_objects(self.api, cluster, self.directory, self.wait_s, was_running=True, restates=self.restates)
+        finish_node_objects(self.api, cluster, self.directory, self.wait_s, was_running=True, restates=restates)
 
     def _wait(self, is_reached: Callable[[], bool], description: str, required: Container[str] = ()) -> None:
         _wait(is_reached, description, self.directory, self.wait_s, required)

@@ -14,6 +14,7 @@ import msgspec
 import pytest
 
 from minik8s.cluster.changes.node_objects import mark_change_finished
+from minik8s.cluster.changes.node_patches import changed_node
 from minik8s.cluster.directory import addresses, cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
@@ -23,6 +24,7 @@ from minik8s.cluster.directory.requested_settings import reserve_new_store_membe
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import wanted
+from tests.helpers.factories import node_document
 from tests.helpers.ports import free_port
 
 
@@ -40,6 +42,20 @@ def test_start_takes_the_taint_from_a_control_plane_that_is_left_alone(
     resolve_settings(tmp_path / "a", wanted(node_settings=[control_plane, NodeSettings(), NodeSettings()]))
     mark_change_finished(tmp_path / "a")
     assert bool(resolve_settings(tmp_path / "a", wanted(nodes=nodes)).unfinished) == updates_nodes
+
+
+def test_start_without_the_file_completes_the_labels_of_a_new_cluster(tmp_path: Path) -> None:
+    labelled = NodeSettings(labels={"tier": "db"})
+    resolve_settings(tmp_path / "a", wanted(node_settings=[labelled]))
+    settings = wanted()
+    earlier = [state.settings_of("node-0") for state in resolve_settings(tmp_path / "a", settings).possible_states]
+    node = changed_node(node_document("node-0"), earlier, labelled, restates=settings.restates_nodes)
+    assert node["metadata"]["labels"]["tier"] == "db"
+
+
+def test_only_a_file_restates_the_nodes() -> None:
+    assert wanted(node_settings=[NodeSettings()]).restates_nodes
+    assert not wanted(nodes=3).restates_nodes
 
 
 def test_an_engine_that_does_not_exist_is_refused_at_once(tmp_path: Path) -> None:

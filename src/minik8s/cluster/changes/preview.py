@@ -47,7 +47,7 @@ def preview_change(directory: Path, settings: RequestedSettings) -> ClusterChang
     wanted = wanted_record(stored, settings)
     state = read_state(directory)
     running = None
-    restates = bool(settings.node_settings)
+    restates = settings.restates_nodes
     if state and state.supervisor.is_alive():
         running = _observe(stored, wanted, directory, state, reads_nodes=restates)
     usage = None

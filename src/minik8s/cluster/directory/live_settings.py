@@ -41,6 +41,11 @@ class RequestedLiveSettings(msgspec.Struct, frozen=True, kw_only=True):
             return len(self.node_settings)
         return self.nodes
 
+    @property
+    def restates_nodes(self) -> bool:
+        """Whether the Nodes get back the stated labels and taints that clients have removed. Only a file does that."""
+        return bool(self.node_settings)
+
 
 def with_requested_live_settings(cluster: Cluster, requested: RequestedLiveSettings) -> Cluster:
     """Return the record with the requested nodes, ports and mounts. Raises ClusterError."""

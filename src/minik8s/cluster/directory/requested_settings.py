@@ -215,9 +215,9 @@ def _record_with_settings(
     cluster = _with_changeable_settings(cluster, settings)
     if previous and is_running(directory):
         return cluster  # Its components may be of the last release, and read the record.
-    if settings.node_settings or (previous and _leaves_nodes_outdated(previous, cluster)):  # The start updates them.
-        unfinished = (previous or cluster).heading_for(cluster.live_settings).unfinished
-        cluster = msgspec.structs.replace(cluster, unfinished=unfinished)
+    if settings.restates_nodes or (previous and _leaves_nodes_outdated(previous, cluster)):  # The start updates them.
+        earlier = previous or msgspec.structs.replace(cluster, node_settings=[])  # as kubelets register their Nodes
+        cluster = msgspec.structs.replace(cluster, unfinished=earlier.heading_for(cluster.live_settings).unfinished)
     return msgspec.structs.replace(cluster, format=FORMAT)
 
 
