@@ -243,6 +243,22 @@ def test_file_evicts_no_pod_from_a_stopped_cluster(refusals, node, count):
     assert ["which evicts pods from node-0" in refusal for refusal in found] == [True] * count
 
 
+def test_pod_that_has_ended_prevents_no_evicting_taint(refusals):
+    objects = writer({"emptyDir": {}}, "node-0") | stored_node("node-0")
+    objects["pods/shop/db"]["status"] = {"phase": "Succeeded"}
+    evicting = NodeSettings(taints=[NodeTaint(key="gpu", effect="NoExecute")])
+    assert refusals(objects, node_settings=[evicting, PLAIN]) == []
+
+
+def test_workload_of_another_namespace_gives_a_pod_no_node(refusals):
+    (namesake,) = workload("deployments", "/first").values()
+    namesake["metadata"]["namespace"] = "other"
+    namesake["spec"]["template"]["spec"]["nodeName"] = "node-0"
+    objects = writer("/first", "node-0") | {"deployments/other/db": namesake}
+    (found,) = refusals(objects, node_settings=[TAINTED, PLAIN])
+    assert "pod shop/db has files" in found
+
+
 def test_workload_that_is_being_deleted_needs_no_files(refusals):
     objects = workload("deployments", "/mnt")
     objects["deployments/shop/db"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"

@@ -9,9 +9,11 @@ from msgspec.structs import replace
 from minik8s.cluster.changes import preview
 from minik8s.cluster.changes.usage import RunningCluster, can_take_files_away, with_usage
 from minik8s.cluster.directory.cluster import save_cluster
-from minik8s.cluster.directory.record import NodeSettings, PublishedPort
+from minik8s.cluster.directory.kubelet_directories import kubelet_directory
+from minik8s.cluster.directory.record import NodeSettings, NodeTaint, PublishedPort
 from minik8s.kit.linux.node_mounts import NodeMount
 from tests.cluster.factories import recorded, wanted
+from tests.helpers.factories import node_document, pod_document
 from tests.helpers.ports import free_port
 
 _SOCKET_TYPES = {"TCP": socket.SOCK_STREAM, "UDP": socket.SOCK_DGRAM}
@@ -77,3 +79,16 @@ def test_empty_file_keeps_no_node_and_prevents_no_mount(tmp_path, content):
     changed = recorded(nodes=1, mounts=[NodeMount(node_path="/lock", machine_path=__file__)])
     usage = with_usage(RunningCluster(), api, recorded(), changed, tmp_path)
     assert bool(usage.node_files) == bool(usage.covered_files["node-0"]) == bool(content)
+
+
+@pytest.mark.parametrize(("effect", "filled"), [("NoExecute", {("u", "cache")}), ("NoSchedule", set())])
+def test_empty_dirs_are_read_on_a_node_whose_new_taint_evicts(tmp_path, effect, filled):
+    folder = kubelet_directory(tmp_path, "kubelet-node-1", {}) / "pods/u/volumes/kubernetes.io~empty-dir/cache"
+    folder.mkdir(parents=True)
+    (folder / "rows").write_text("1")
+    spec = {"nodeName": "node-1", "volumes": [{"name": "cache", "emptyDir": {}}]}
+    pods = [pod_document(metadata={"uid": "u"}, spec=spec)]
+    api = SimpleNamespace(get=lambda path, **_: {"items": pods if "/pods" in path else [], "metadata": {}})
+    changed = recorded(node_settings=[NodeSettings(), NodeSettings(taints=[NodeTaint(key="gpu", effect=effect)])])
+    running = RunningCluster(restated_nodes=[node_document("node-1")])
+    assert with_usage(running, api, recorded(), changed, tmp_path).filled_empty_dirs == filled

@@ -8,7 +8,6 @@ import msgspec
 
 from minik8s.cluster.changes.decision import ClusterChange, decide_change
 from minik8s.cluster.changes.file_users import FileUsage
-from minik8s.cluster.changes.node_patches import evicting_taints
 from minik8s.cluster.changes.steps import CreationStep
 from minik8s.cluster.changes.usage import (
     RunningCluster,
@@ -91,15 +90,13 @@ def _observe(
         can_add_networks=SWITCH in (state.networks or {}),
         port_error=_new_port_error(stored, wanted, directory),
     )
-    reads_usage = can_take_files_away(stored, wanted)
-    if not (reads_nodes or reads_usage):
+    if not (reads_nodes or can_take_files_away(stored, wanted)):
         return running
     try:
         with closing(admin_api(stored, directory, keep_alive=True)) as api:
             if reads_nodes:
                 running = msgspec.structs.replace(running, restated_nodes=list_nodes(api))
-                reads_usage = reads_usage or bool(evicting_taints(running.restated_nodes, wanted))
-            return with_usage(running, api, stored, wanted, directory) if reads_usage else running
+            return with_usage(running, api, stored, wanted, directory)
     except API_FAILURES as error:
         raise ClusterError(f"cannot read the nodes and pods of cluster {stored.name}: {error}") from error
 

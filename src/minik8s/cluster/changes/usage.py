@@ -82,9 +82,11 @@ def assume_file_usage(stored: Cluster, wanted: Cluster, directory: Path) -> File
 def with_usage(
     running: RunningCluster, api: RestClient, stored: Cluster, wanted: Cluster, directory: Path
 ) -> RunningCluster:
-    """Add the pods and volumes, and the files of the nodes that go or evict. Raises API_FAILURES."""
+    """Add the pods, volumes and files, if the change evicts pods or can take files away. Raises API_FAILURES."""
     leaving = {stored.registered_name(node): node for node in stored.node_names[wanted.nodes :]}
     evicting = leaving | {name: stored.local_name(name) for name in evicting_taints(running.restated_nodes, wanted)}
+    if not (evicting or can_take_files_away(stored, wanted)):
+        return running
     pods = list_objects(api, PODS.path())
     filled: set[tuple[str, str]] = set()
     for pod in pods:
