@@ -5,7 +5,8 @@ from pathlib import Path
 import click
 import pytest
 
-from minik8s.cli.up import _startup_timeout_s, command
+from minik8s.cli.up import command
+from minik8s.cli.up_startup import startup_timeout_s
 
 ETCD = ("--store-endpoints", "https://127.0.0.1:2379")
 
@@ -37,4 +38,4 @@ def test_inconsistent_external_etcd_endpoint_and_tls_flags_are_rejected(
 
 
 def test_up_waits_longer_for_many_nodes() -> None:
-    assert [_startup_timeout_s(None, nodes, is_new_copy=False) for nodes in (None, 2, 100, 1000)] == [60, 60, 60, 330]
+    assert [startup_timeout_s(None, nodes, is_new_copy=False) for nodes in (None, 2, 100, 1000)] == [60, 60, 60, 330]
