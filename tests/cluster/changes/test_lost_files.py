@@ -193,7 +193,35 @@ def stored_node(name: str, taints: Sequence[NodeTaint] = ()) -> Objects:
 )
 def test_no_other_node_can_become_the_first_choice_of_a_pod_with_files(refusals, objects, before, after, rival):
     found = refusals(objects, {"node_settings": before}, node_settings=after)
-    assert [f"the next pod would go to {rival}" in refusal for refusal in found] == [True] * bool(rival)
+    assert [f"the next pod could go to {rival}" in refusal for refusal in found] == [True] * bool(rival)
+
+
+@pytest.mark.parametrize(
+    ("owner", "other_nodes", "count"),
+    [
+        ("StatefulSet", ["node-0"], 1),
+        ("StatefulSet", ["node-0", "node-1"], 1),
+        ("StatefulSet", ["node-1"], 0),
+        ("ReplicaSet", ["node-0"], 1),
+        ("ReplicaSet", ["node-0", "node-1"], 0),
+    ],
+)
+def test_new_node_cannot_draw_a_replica_away_from_its_files(refusals, owner, other_nodes, count):
+    objects = writer("/first", "node-0", owner=owner)
+    for node in other_nodes:
+        (replica,) = writer("/new", node, owner=owner).values()
+        replica["metadata"]["name"] = node
+        objects[f"pods/shop/{node}"] = replica
+    assert ["could go to node-2" in refusal for refusal in refusals(objects, nodes=3)] == [True] * count
+
+
+@pytest.mark.parametrize(("node", "count"), [("node-0", 1), ("node-1", 0)])
+def test_new_node_cannot_draw_a_pod_away_from_one_that_it_avoids(refusals, node, count):
+    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
+    avoids = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]}
+    web = pod_document("web", metadata={"namespace": "shop", "labels": {"app": "web"}}, spec={"nodeName": node})
+    objects = writer("/first", "node-0", affinity={"podAntiAffinity": avoids}) | {"pods/shop/web": web}
+    assert len(refusals(objects, nodes=3)) == count
 
 
 @pytest.mark.parametrize(("path", "count"), [("/first", 1), ("/new", 0), ("/mnt", 0)])

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Node
 from minik8s.cluster.changes.file_users import FileUsage, FileUser, list_file_users
-from minik8s.cluster.changes.node_choice import NodeRank, foresee_nodes, rank_open_nodes
+from minik8s.cluster.changes.node_choice import find_open_nodes, foresee_nodes, list_new_rivals
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import without_run_link
@@ -20,7 +20,7 @@ _KEEP_NODE_OPEN = (
     "First let it stay on that node, with a toleration or another selector. Among several nodes, the role "
     "control-plane has a taint: to avoid it, give the node the role worker, or an InitConfiguration with `taints: []`"
 )
-_SELECT_NODE = "First give it the nodeSelector kubernetes.io/hostname"
+_SELECT_NODE = "First select the nodes that have its workload's files, by their label kubernetes.io/hostname"
 
 
 def lost_file_refusals(stored: Cluster, wanted: Cluster, directory: Path, usage: FileUsage) -> list[str]:
@@ -50,8 +50,8 @@ class _FileChange:
     nodes_after: dict[str, Node]
 
     def refusals(self, user: FileUser) -> Iterator[str]:
-        before = rank_open_nodes(user, self.nodes_before)
-        after = rank_open_nodes(user, self.nodes_after)
+        before = find_open_nodes(user, self.nodes_before)
+        after = find_open_nodes(user, self.nodes_after)
         names = zip(self.stored.node_names, self.stored.registered_names, strict=True)
         for node in [node for node, name in names if name == user.node] if user.node else before:
             name = self.stored.registered_name(node)
@@ -67,10 +67,10 @@ class _FileChange:
             else:
                 for loss in self._losses(user, node, [node]):
                     yield f"the mounts cannot change: {loss}. {_KEEP_FILES}"
-                for rival in _new_rivals(node, before, after) if user.can_move else ():
-                    moving = f"the next pod would go to {self.wanted.registered_name(rival)}"
+                for rival in list_new_rivals(node, before, after) if user.can_move else ():
+                    moving = f"the next pod could go to {self.wanted.registered_name(rival)}"
                     for loss in self._losses(user, node, [rival]):
-                        yield f"the nodes cannot change, as {moving}: {loss}. {_SELECT_NODE}: {name}"
+                        yield f"the nodes cannot change, as {moving}: {loss}. {_SELECT_NODE}, such as {name}"
 
     def _has_own_files(self, user: FileUser, node: str) -> bool:
         paths = [path for path in user.paths if not self.stored.machine_paths.is_same_on_all_nodes(path)]
@@ -86,15 +86,6 @@ class _FileChange:
                 new = machine_path_of(path, next_node, self.wanted, self.directory)
                 if old != new and self.usage.find_data(old) and not self.usage.find_data(new):
                     yield f"{user.name} has files in {old}, and would start with the empty {new}"
-
-
-def _new_rivals(node: str, before: dict[str, NodeRank], after: dict[str, NodeRank]) -> list[str]:
-    """Return the nodes that the scheduler prefers to this one after a change, and did not before. The best is first."""
-
-    def preferred(ranks: dict[str, NodeRank]) -> set[str]:
-        return {other for other, rank in ranks.items() if node not in ranks or rank < ranks[node]}
-
-    return sorted(preferred(after) - preferred(before), key=after.__getitem__)
 
 
 def _is_within(path: Path, user: FileUser) -> bool:

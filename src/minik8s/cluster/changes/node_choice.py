@@ -1,5 +1,10 @@
-"""Foresees on which nodes the scheduler would put a pod with files, before and after a change. Pure."""
+"""Foresees which nodes could get the next pod of a workload with files, before and after a change. Pure.
 
+It weighs nothing, and so does not predict the scheduler's choice. A node is only sure to win over another if that has
+all its drawbacks, and either more or a later name.
+"""
+
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import msgspec
@@ -16,12 +21,15 @@ _LABELS_OF_MACHINE = ("kubernetes.io/os", "kubernetes.io/arch")
 _PASSING_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", LEAVING.key)  # A cordon is one.
 
 
-class NodeRank(NamedTuple):
-    """How well a node suits a pod with a hostPath. As in the plugin HostPathTies, the lowest rank wins."""
+class OpenNode(NamedTuple):
+    """A node on which a pod may run, with the pod's wishes that it does not meet."""
 
-    unwanted_taints: int
-    missed_preferences: int  # the sum of their weights
     name: str
+    drawbacks: frozenset[str]
+
+    def wins_over(self, other: OpenNode) -> bool:
+        """Whether the plugin HostPathTies prefers this node, whatever the weights of the wishes."""
+        return self.drawbacks < other.drawbacks or (self.drawbacks == other.drawbacks and self.name <= other.name)
 
 
 def foresee_nodes(stored: Cluster, wanted: Cluster, usage: FileUsage) -> tuple[dict[str, Node], dict[str, Node]]:
@@ -40,9 +48,22 @@ def foresee_nodes(stored: Cluster, wanted: Cluster, usage: FileUsage) -> tuple[d
     return {node: _lasting(document) for node, document in before.items()}, after
 
 
-def rank_open_nodes(user: FileUser, nodes: dict[str, Node]) -> dict[str, NodeRank]:
-    """Return the rank of each of the nodes on which a new pod may run."""
-    return {name: _rank(user.placement, node) for name, node in nodes.items() if _may_run(user, node)}
+def find_open_nodes(user: FileUser, nodes: dict[str, Node]) -> dict[str, OpenNode]:
+    """Return those of the nodes on which a new pod may run."""
+    return {
+        name: OpenNode(node.metadata.name, frozenset(_drawbacks(user, node)))
+        for name, node in nodes.items()
+        if _may_run(user, node)
+    }
+
+
+def list_new_rivals(node: str, before: dict[str, OpenNode], after: dict[str, OpenNode]) -> Iterator[str]:
+    """Yield the nodes over which this one is not sure to win after a change, if the change concerns one of the two."""
+    own = after.get(node)
+    for name, other in after.items():
+        is_concerned = own != before.get(node) or other != before.get(name)
+        if is_concerned and not (own and own.wins_over(other)):
+            yield name
 
 
 def _stated_node(cluster: Cluster, node: str, labels_of_machine: dict[str, str]) -> Document:
@@ -74,13 +95,15 @@ def _may_run(user: FileUser, node: Node) -> bool:
     return not is_kept_away and pod_matches_node(placement, node)
 
 
-def _rank(placement: PodSpec | None, node: Node) -> NodeRank:
-    if placement is None:
-        return NodeRank(0, 0, node.metadata.name)
-    affinity = placement.affinity.nodeAffinity if placement.affinity else None
+def _drawbacks(user: FileUser, node: Node) -> Iterator[str]:
+    if user.placement is None:
+        return
+    if user.is_crowded and node.metadata.name == user.node:
+        yield "other pods"
+    yield from (f"taint {number}" for number in range(len(_untolerated(user.placement, node))))  # All count alike.
+    affinity = user.placement.affinity.nodeAffinity if user.placement.affinity else None
     terms = affinity.preferredDuringSchedulingIgnoredDuringExecution if affinity else None
-    missed = sum(term.weight for term in terms or () if not term_matches(term.preference, node))
-    return NodeRank(len(_untolerated(placement, node)), missed, node.metadata.name)
+    yield from (f"term {number}" for number, term in enumerate(terms or ()) if not term_matches(term.preference, node))
 
 
 def _untolerated(placement: PodSpec, node: Node) -> list[Taint]:
