@@ -42,7 +42,8 @@ def refusals(stored: Cluster, running: RunningCluster | None = IDLE, **flags: ob
 def placed_pod(node: str = "node-1", *, volume: Document | None = None, owner: str = "ReplicaSet") -> Document:
     owners = [{"kind": owner, "name": "web", "controller": True}] if owner else []
     spec = {"nodeName": node, "volumes": [{"name": "data", **volume}] if volume else []}
-    return pod_document(metadata={"namespace": "shop", "uid": "u", "ownerReferences": owners}, spec=spec)
+    metadata = {"namespace": "shop", "uid": "u", "ownerReferences": owners}
+    return pod_document(metadata=metadata, container={"volumeMounts": [{"name": "data", "mountPath": "/d"}]}, spec=spec)
 
 
 def claimed_volume(*nodes: str, tied: str = "") -> Document:
@@ -285,6 +286,13 @@ def test_new_mount_cannot_hide_the_files_of_a_pod():
     for node, count in (("node-1", 1), ("node-0", 0)):
         running = RunningCluster(pods=pods, covered_files={node: {Path("/src"): Path("/v/src/db/rows")}})
         assert len(refusals(recorded(), running, mounts=[SOURCES])) == count
+
+
+@pytest.mark.parametrize(("path", "is_read_only", "count"), [("/", True, 0), ("/", False, 1), ("/src", True, 1)])
+def test_monitor_of_the_whole_node_keeps_no_mount(path, is_read_only, count):
+    pod = placed_pod(volume={"hostPath": {"path": path}}, owner="DaemonSet")
+    pod["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/host", "readOnly": is_read_only}]
+    assert len(refusals(recorded(mounts=[SOURCES]), RunningCluster(pods=[pod]), unmounted_paths=["/src"])) == count
 
 
 def test_pod_uses_a_mount_through_its_claim():

@@ -20,10 +20,10 @@ from minik8s.api.nodes.taints import tolerates
 from minik8s.cluster.changes.file_users import MIRROR, is_evicted, nodes_of_volume
 from minik8s.cluster.changes.node_patches import evicting_taints
 from minik8s.cluster.changes.usage import RunningCluster
-from minik8s.cluster.conversion.used_paths import claim_of, claims_of, path_of_volume
+from minik8s.cluster.conversion.used_paths import claim_of, claims_of, path_of_volume, used_paths
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record import NodeTaint
-from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount, normalized_path, overlap, without_run_link
+from minik8s.kit.linux.node_mounts import MachinePaths, NodeMount, overlap, without_run_link
 from minik8s.kit.process.advice import advised_command
 
 _RELEASE = "First delete the pod, or remove the volume from its workload"
@@ -145,9 +145,10 @@ def _source(path: Path, mount: NodeMount) -> tuple[Path, bool]:
 
 
 def _host_paths(pod: Document, volumes: Sequence[Document]) -> Iterator[Path]:
-    for source in pod["spec"].get("volumes") or ():
-        if host_path := source.get("hostPath"):
-            yield normalized_path(host_path["path"])
+    for use in used_paths([], [pod]):
+        # A monitor such as node-exporter reads the whole node, and needs no mount of it.
+        if use.is_written or use.path != Path("/"):
+            yield use.path
     claims = set(claims_of(pod))
     for volume in volumes if claims else ():
         if claim_of(volume) in claims and (path := path_of_volume(volume)):
