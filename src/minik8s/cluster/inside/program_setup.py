@@ -12,8 +12,8 @@ from minik8s.cluster.clients.cluster_network import network_holder
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.inside import name_service, program_start, published_ports, ssh_settings
-from minik8s.cluster.inside.loopback_proxies import listen_for_proxies
 from minik8s.cluster.inside.published_ports import ProgramPort, RelayTarget
+from minik8s.cluster.inside.user_proxies import listen_for_proxies
 from minik8s.cluster.processes.supervisor_state import BROKER_SOCKET
 from minik8s.kit.net.proxy_bypass import bypass_proxy
 from minik8s.kit.rootless.socket_broker import SocketBroker

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from minik8s.cluster.inside.loopback_proxies import listen_for_proxies
+from minik8s.cluster.inside.user_proxies import listen_for_proxies
 
 
 @pytest.mark.parametrize(
