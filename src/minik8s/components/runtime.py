@@ -9,6 +9,7 @@ from minik8s.components.options.component import as_component_command
 from minik8s.components.options.option_types import parse_key_value_pairs
 from minik8s.components.options.registry import image_limit_flags, registry_flags
 from minik8s.kit.data import ids
+from minik8s.kit.process.open_files import raise_open_files_limit
 from minik8s.kit.process.run import Component
 from minik8s.kit.process.umask import node_umask
 from minik8s.kit.time.clock import SystemClock
@@ -18,6 +19,9 @@ lazy from minik8s.node.runtime.images.content_store import current_user_subdirec
 lazy from minik8s.node.runtime.images.limits import ImageLimits
 lazy from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 lazy from minik8s.node.runtime.server import Config, RuntimeServer
+
+# Containers inherit this limit. The hard one can be a billion, and some programs size their tables by it.
+_OPEN_FILES = 65_536
 
 
 @click.command(
@@ -173,6 +177,7 @@ def command(
         _require_readable_if_present("--cni-bin-dir", cni_bin_dir)
         _require_readable_if_present("--cni-conf-dir", cni_conf_dir)
 
+    raise_open_files_limit(_OPEN_FILES)
     config = Config(
         listen=Path(listen.removeprefix("unix://")),
         root=root.absolute(),

@@ -3,10 +3,11 @@
 import resource
 
 
-def raise_open_files_limit() -> None:
-    """Raises the limit of open files to the maximum.
+def raise_open_files_limit(wanted: int | None = None) -> None:
+    """Raises the limit of open files to the maximum, or to `wanted` if that is lower.
 
     The default is often 1024, and each connection needs one or two.
     """
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    raised_limit = min(max(limit, wanted or hard_limit), hard_limit)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (raised_limit, hard_limit))

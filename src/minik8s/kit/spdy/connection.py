@@ -34,6 +34,7 @@ class SpdyConnection:
         self.peer_window_bytes: int | None = None  # None while the peer has announced no window
         self._link = link
         self._limits = limits or SpdyLimits()
+        self.streams_max = self._limits.streams_max  # A session that needs more may raise it.
         self._write_buffer = SpdyWriteBuffer(link)
         self._encoder = headers.HeaderBlockEncoder()
         self._decoder = headers.HeaderBlockDecoder()
@@ -217,7 +218,7 @@ class SpdyConnection:
         self._last_peer_id = max(stream_id, self._last_peer_id)
         # Streams that were reset before they were accepted count, too.
         stream_count = max(len(self._streams), self._unaccepted_streams.qsize())
-        if self._is_closing or stream_count >= self._limits.streams_max:
+        if self._is_closing or stream_count >= self.streams_max:
             self._write_buffer.put(frames.encode_rst_stream(stream_id, ResetStatus.REFUSED_STREAM))
             return
         stream = self._streams[stream_id] = SpdyStream(self, stream_id, stream_headers)

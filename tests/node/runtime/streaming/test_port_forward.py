@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from tests.node.runtime.process import listen_in_pod
+from tests.node.runtime.process import listen_in_pod, running_runtime
 from tests.node.runtime.streaming.client import dial, forwarding, read_all
 
 pytestmark = pytest.mark.long
@@ -42,6 +42,24 @@ def test_port_forward_handles_concurrent_connections_with_half_close(shared):
                 group.create_task(talk(connection, port, number))
 
     shared.run(scenario)
+
+
+def test_one_session_carries_more_connections_than_the_usual_limit_of_open_files(tmp_path):
+    async def scenario():
+        async with running_runtime(tmp_path, prefix=["prlimit", "--nofile=512:4096"]) as runtime:
+            sandbox = runtime.sandbox_config("web")
+            container = await runtime.launch(await runtime.client.run_sandbox(sandbox), sandbox, "m", "sleep", "1000")
+            async with (
+                asyncio.timeout(120),
+                forwarding(runtime) as (connection, address),
+                echoing(runtime, container, address) as port,
+            ):
+                for data, _ in [await dial(connection, port, number) for number in range(600)]:
+                    await data.write(b"hello")
+                    await data.half_close()
+                    assert await read_all(data) == b"HELLO"
+
+    asyncio.run(scenario())
 
 
 def test_data_and_error_streams_can_be_opened_concurrently(shared):

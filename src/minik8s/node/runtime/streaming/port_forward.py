@@ -5,6 +5,7 @@ For each connection the client opens two streams, `error` and `data`, with the s
 
 import asyncio
 import os
+import resource
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -37,6 +38,8 @@ class PortForwardSession:
 
     async def serve(self, connection: SpdyConnection, protocol: str) -> None:
         """Runs until the client disconnects."""
+        # A connection has two streams and one socket, so half of the runtime's files stay free for its containers.
+        connection.streams_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         async with ConnectionTasks() as tasks:
             while stream := await connection.accept_stream():
                 if not _has_valid_headers(stream):
