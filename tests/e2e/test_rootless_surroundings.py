@@ -96,6 +96,19 @@ def test_program_reaches_the_users_proxy_on_the_machines_loopback(cluster: Rootl
     assert b"Proxy-Authorization: Basic" in request
 
 
+def test_background_program_asks_the_proxy_for_a_name_that_ends_like_a_service(cluster: Rootless) -> None:
+    # It begins when its input ends, which is after the command has ended.
+    script = "exec 3<&0; (cat <&3; curl -s www.web) >/dev/null &"
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(60)
+        environment = cluster.environment | {"http_proxy": f"http://127.0.0.1:{proxy.getsockname()[1]}"}
+        line = cluster.line("run", "--namespace=shop", "--", "sh", "-c", script)
+        with subprocess.Popen(line, env=environment, stdin=subprocess.PIPE) as command:
+            command.wait()
+        with proxy.accept()[0] as connection:
+            assert connection.recv(1000).startswith(b"GET http://www.web/")
+
+
 def test_program_reaches_an_external_ip_while_a_service_has_it(cluster: Rootless) -> None:
     def fetch() -> str:
         return run(cluster, "curl", "-s", "-m2", f"{ip}:{port}/hosts").stdout

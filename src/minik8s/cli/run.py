@@ -82,11 +82,10 @@ def command(
             raise ClusterError(not_running_error(cluster.name, directory))
         kubeconfig = selecting_kubeconfig(cluster, directory, ClusterCertificates(cluster, directory / "pki"))
         environment = program_start.user_environment()
-        exceptions = program_setup.proxy_exceptions(cluster, directory, namespace, environment)
         proxies = program_setup.enter_cluster(cluster, directory, namespace, ports, environment)
         if not cluster.has_networks:
             click.echo("note: the cluster has no network of its own, so use addresses in place of names", err=True)
-    environment |= exceptions | proxies | {"KUBECONFIG": kubeconfig}
+    environment |= proxies | {"KUBECONFIG": kubeconfig}
     if cluster.is_rootless:
         environment[enclosing_cluster.VARIABLE] = enclosing_cluster.variable_value(directory)
     try:

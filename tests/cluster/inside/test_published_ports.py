@@ -1,7 +1,9 @@
 """The relay beside a program, and its listeners."""
 
 import fcntl
+import os
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -41,7 +43,8 @@ def relay_to(server: socket.socket, inherited: Sequence[int] = ()) -> Iterator[R
     end, held = socket.socketpair()
     line = [sys.executable, "-c", _PROGRAM, str(server.getsockname()[1]), str(held.fileno())]
     descriptors = [held.fileno(), *inherited]
-    with end, subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, pass_fds=descriptors) as program:
+    pipe = subprocess.PIPE
+    with end, subprocess.Popen(line, stdin=pipe, stdout=pipe, pass_fds=descriptors, process_group=0) as program:
         held.close()
         assert program.stdout
         port, files_max = map(int, program.stdout.readline().split())
@@ -99,3 +102,15 @@ def test_relay_holds_no_descriptor_that_the_program_has_inherited(tmp_path: Path
             relay.program.communicate()
             with (tmp_path / "lock").open("w") as again:
                 fcntl.flock(again, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def test_signal_of_the_terminal_does_not_reach_the_relay() -> None:
+    with open_listener("127.0.0.1", 0) as server, relay_to(server) as relay:
+        server.settimeout(10)
+        with relay.connect() as client, server.accept()[0] as connection:
+            connection.sendall(b"hello")
+            assert client.recv(5) == b"hello"
+            os.killpg(relay.program.pid, signal.SIGTERM)
+            relay.program.wait()
+            connection.sendall(b"the rest")
+            assert client.recv(8) == b"the rest"

@@ -28,8 +28,13 @@ def use_cluster_names(nameserver: str, domain: str, namespace: str) -> None:
 def pod_resolv_conf(machine_settings: str, nameserver: str, domain: str, namespace: str) -> str:
     """Return the resolv.conf of a pod with the policy ClusterFirst on a machine with these settings. Pure."""
     machine_domains = [name for name in resolv.parse(machine_settings).searches if name != "."]
-    searches = dict.fromkeys([f"{namespace}.svc.{domain}", f"svc.{domain}", domain, *machine_domains])
+    searches = dict.fromkeys([*cluster_domains(domain, namespace), *machine_domains])
     return f"search {' '.join(searches)}\nnameserver {nameserver}\noptions ndots:5\n"
+
+
+def cluster_domains(domain: str, namespace: str) -> list[str]:
+    """Return the domains of the cluster in which a pod looks for a short name, in their order. Pure."""
+    return [f"{namespace}.svc.{domain}", f"svc.{domain}", domain]
 
 
 def with_name_server_as_source(nsswitch_conf: str) -> str:

@@ -2,25 +2,19 @@
 
 import os
 import socket
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import chain
 from pathlib import Path
 
 from minik8s.cluster.clients.cluster_network import network_holder
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.inside import name_service, program_start, published_ports, ssh_settings
-from minik8s.cluster.inside.published_ports import ProgramPort, RelayTarget
-from minik8s.cluster.inside.user_proxies import listen_for_proxies
+from minik8s.cluster.inside.published_ports import ProgramPort
+from minik8s.cluster.inside.user_proxies import ClusterHosts, listen_for_proxies
 from minik8s.cluster.processes.supervisor_state import BROKER_SOCKET
 from minik8s.kit.net.proxy_bypass import bypass_proxy
 from minik8s.kit.rootless.socket_broker import SocketBroker
-lazy from minik8s.api.core_v1 import SERVICES
-lazy from minik8s.api.documents import name_of, namespace_of
-lazy from minik8s.client.blocking.rest import list_pages
-lazy from minik8s.cluster.clients import api
 
 _DEFAULT_DOMAIN = "cluster.local"
 
@@ -41,6 +35,7 @@ def enter_cluster(
 
     # In the machine's network, the program's own port is already one of the machine.
     targets = {_listen(port): port.relay_target for port in ports if holder or not port.is_unchanged}
+    domain = cluster.extra_config.get("dns.cluster-domain", _DEFAULT_DOMAIN).strip(".")
     user = program_start.UserIdentity()
     if holder:
         program_start.enter_network(holder)
@@ -49,37 +44,16 @@ def enter_cluster(
     elif cluster.has_networks:
         program_start.separate_mounts()
     if cluster.has_networks:
-        name_service.use_cluster_names(cluster.dns_ip, _domain_of(cluster), namespace)
+        name_service.use_cluster_names(cluster.dns_ip, domain, namespace)
         user.restore()
-    proxies = listen_for_proxies(environment) if holder else []
-    on_machine = partial(SocketBroker(directory / BROKER_SOCKET).create_socket, socket.SOCK_STREAM)
-    targets |= {proxy.listener: RelayTarget(proxy.ips, proxy.port, on_machine) for proxy in proxies}
-    if targets:
-        published_ports.start_relay(targets)
-    return {proxy.variable: proxy.url for proxy in proxies}
-
-
-def proxy_exceptions(
-    cluster: Cluster, directory: Path, namespace: str, environment: Mapping[str, str]
-) -> dict[str, str]:
-    """Return the variables with which a program does not ask the user's HTTP proxy for pods and Services."""
-    hosts = [".svc", f".{_domain_of(cluster)}", cluster.cidr, cluster.service_cidr, *cluster.fixed_hosts]
-    # The names are listed only if there is a proxy.
-    return bypass_proxy(environment, chain(hosts, _short_service_names(cluster, directory, namespace)))
-
-
-def _short_service_names(cluster: Cluster, directory: Path, namespace: str) -> Iterator[str]:
-    """Yield the names for which NO_PROXY has no pattern. A program also runs while the API is down, without them."""
-    with suppress(*api.API_FAILURES):
-        for page in list_pages(api.admin_api(cluster, directory).get, SERVICES.path()):
-            for service in page["items"]:
-                yield f"{name_of(service)}.{namespace_of(service)}"
-                if namespace_of(service) == namespace:
-                    yield name_of(service)
-
-
-def _domain_of(cluster: Cluster) -> str:
-    return cluster.extra_config.get("dns.cluster-domain", _DEFAULT_DOMAIN).strip(".")
+    broker = SocketBroker(directory / BROKER_SOCKET)
+    on_machine = partial(broker.create_socket, socket.SOCK_STREAM) if holder else socket.socket
+    proxies = listen_for_proxies(environment, on_machine) if cluster.has_networks else []
+    rules = [".svc", f".{domain}", "127.0.0.0/8", cluster.cidr, cluster.service_cidr, *cluster.fixed_hosts]
+    hosts = ClusterHosts(",".join(rules), name_service.cluster_domains(domain, namespace))
+    if targets or proxies:
+        published_ports.start_relay(targets, {proxy.listener: proxy.handler(hosts) for proxy in proxies})
+    return bypass_proxy(environment, rules) | {proxy.variable: proxy.url for proxy in proxies}
 
 
 def _listen(port: ProgramPort) -> socket.socket:

@@ -6,8 +6,7 @@ The machine's sockets are opened before the process leaves the machine's network
 import os
 import socket
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing, suppress
-from functools import partial
+from contextlib import ExitStack, suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import NamedTuple
@@ -17,14 +16,15 @@ from minik8s.kit.linux import system_calls
 from minik8s.kit.net.backlog import BACKLOG
 from minik8s.kit.net.carried_connections import CARRIED
 from minik8s.kit.process.open_files import raise_open_files_limit
-lazy from minik8s.kit.net.relay import RelayConnection, connect_socket, relay_accepted_socket
-lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
+lazy from minik8s.kit.net.relay import RelayConnection, adopt_socket, relay_accepted_socket
+lazy from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionHandler, ConnectionTasks
 
 _LOOPBACK_IP = "127.0.0.1"
 # A server for `localhost` may listen at only one of these, as those of Node.js do.
 LOCALHOST_IPS = (_LOOPBACK_IP, "::1")
 _PORT_MAX = 65535
-_CONNECT_TIMEOUT_S = 5.0
+_CONNECT_TIMEOUT_S = 30.0
+_LAST_CLIENTS_S = 5.0  # for those that are still being connected
 _CHECK_EVERY_S = 0.2
 
 
@@ -62,11 +62,33 @@ class ProgramPort(NamedTuple):
 
 
 class RelayTarget(NamedTuple):
-    """The addresses to which a listener leads, in the order of trying, and the source of sockets in their network."""
+    """The hosts to which a listener leads, in the order of trying, and the source of sockets in their network."""
 
-    ips: tuple[str, ...]
+    hosts: tuple[str, ...]
     port: int
     create_socket: Callable[[socket.AddressFamily], socket.socket] = socket.socket
+
+    async def relay(self, connection: socket.socket, client: object) -> None:
+        """Begin to relay an accepted connection to this target. Raises OSError."""
+
+        async def connect() -> RelayConnection:
+            return await adopt_socket(await self.connect())
+
+        await relay_accepted_socket(connection, connect())
+
+    async def connect(self) -> socket.socket:
+        """Connect to the first address that accepts. Raises OSError, and socket.gaierror for an unknown name."""
+        loop = asyncio.get_running_loop()
+        for host in self.hosts:
+            for family, *_, address in await loop.getaddrinfo(host.encode(), self.port, type=socket.SOCK_STREAM):
+                with suppress(OSError), ExitStack() as on_failure:
+                    connection = on_failure.enter_context(self.create_socket(family))
+                    connection.setblocking(False)
+                    async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+                        await loop.sock_connect(connection, address)
+                    on_failure.pop_all()
+                    return connection
+        raise ConnectionRefusedError(f"nothing accepts connections at port {self.port}")
 
 
 def open_listener(ip: str, port: int) -> socket.socket:
@@ -74,9 +96,12 @@ def open_listener(ip: str, port: int) -> socket.socket:
     return socket.create_server((ip, port), backlog=BACKLOG)
 
 
-def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
+def start_relay(
+    ports: Mapping[socket.socket, RelayTarget], proxies: Mapping[socket.socket, ConnectionHandler] = frozendict()
+) -> None:
     """Relay from listeners to their targets, until this process and their connections end. Raises OSError.
 
+    `proxies` stay open for all processes of this mount namespace, such as an editor that has gone to the background.
     The relay is no child of this process, whose program might wait for all its children.
     """
     program = system_calls.pidfd_open(os.getpid())
@@ -89,7 +114,7 @@ def start_relay(targets: Mapping[socket.socket, RelayTarget]) -> None:
         if os.fork() == 0:
             os.setsid()  # The signals of the terminal are for the program.
             raise_open_files_limit()
-            asyncio.run(_relay_while_running(targets, program))
+            asyncio.run(_relay_while_running(ports, proxies, program))
     finally:
         os._exit(0)
 
@@ -103,30 +128,41 @@ def _drop_inherited_descriptors() -> None:
                 os.dup2(nothing, descriptor)
 
 
-async def _relay_while_running(targets: Mapping[socket.socket, RelayTarget], program: int) -> None:
-    loop = asyncio.get_running_loop()
-    has_ended = asyncio.Event()
-    loop.add_reader(program, has_ended.set)
+async def _relay_while_running(
+    ports: Mapping[socket.socket, RelayTarget], proxies: Mapping[socket.socket, ConnectionHandler], program: int
+) -> None:
     async with ConnectionTasks() as tasks:
-        with ExitStack() as acceptors:
-            for listener, target in targets.items():
-                acceptors.enter_context(closing(ConnectionAcceptor(listener, partial(_relay, target), tasks)))
-            await has_ended.wait()
-        loop.remove_reader(program)
+        port_acceptors = [ConnectionAcceptor(listener, target.relay, tasks) for listener, target in ports.items()]
+        proxy_acceptors = [ConnectionAcceptor(listener, handler, tasks) for listener, handler in proxies.items()]
+        await _wait_for_end(program)
+        for acceptor in port_acceptors:
+            acceptor.close()
+        # A second search finds the child of a process that has forked and ended during the first.
+        while proxies and (process := _open_other_process() or _open_other_process()):
+            await _wait_for_end(process)
+        for acceptor in proxy_acceptors:
+            acceptor.close()
         # A slow client may not have read all that the program has sent.
-        await tasks.wait(_CONNECT_TIMEOUT_S)
+        await tasks.wait(_LAST_CLIENTS_S)
         while CARRIED.open:  # noqa: ASYNC110 (connections signal their end to no one)
             await asyncio.sleep(_CHECK_EVERY_S)
 
 
-async def _relay(target: RelayTarget, connection: socket.socket, client: object) -> None:
-    await relay_accepted_socket(connection, _connect(target))
+async def _wait_for_end(process: int) -> None:
+    """Wait for the process of a pidfd, and close that."""
+    loop = asyncio.get_running_loop()
+    has_ended = asyncio.Event()
+    loop.add_reader(process, has_ended.set)
+    await has_ended.wait()
+    loop.remove_reader(process)
+    os.close(process)
 
 
-async def _connect(target: RelayTarget) -> RelayConnection:
-    """Connect to the first address that accepts. Raises OSError."""
-    for ip in target.ips:
-        with suppress(OSError):
-            connection = target.create_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
-            return await connect_socket(connection, (ip, target.port), _CONNECT_TIMEOUT_S)
-    raise ConnectionRefusedError(f"nothing accepts connections at port {target.port}")
+def _open_other_process() -> int | None:
+    """Return the pidfd of another process in this mount namespace, if there is one."""
+    namespace = Path("/proc/self/ns/mnt").readlink()
+    for entry in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # It has ended, or belongs to another user.
+            if int(entry.name) != os.getpid() and (entry / "ns/mnt").readlink() == namespace:
+                return system_calls.pidfd_open(int(entry.name))
+    return None

@@ -201,10 +201,15 @@ async def connect_socket(
             connection.bind((source_ip, 0))
         async with asyncio.timeout(timeout_s):
             await loop.sock_connect(connection, address)
-        _, side = await loop.create_connection(RelayConnection, sock=connection)
+        return await adopt_socket(connection)
     except BaseException:
         connection.close()
         raise
+
+
+async def adopt_socket(connection: socket.socket) -> RelayConnection:
+    """Returns a connected socket as one side of a relay, which then owns it. Raises OSError."""
+    _, side = await asyncio.get_running_loop().create_connection(RelayConnection, sock=connection)
     return side
 
 

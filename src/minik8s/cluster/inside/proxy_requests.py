@@ -1,0 +1,133 @@
+"""Leads each request that a program sends to its HTTP proxy: to the cluster if its host is there, or else to the proxy.
+
+NO_PROXY cannot do that for the short names of Services. Programs take its entries for domains, so a Service `dev` would
+keep `go.dev` away from the proxy. The program's relay (published_ports.py) calls this for each connection.
+"""
+
+import asyncio
+import socket
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from urllib.parse import urlsplit
+
+import h11
+
+from minik8s.kit.net.relay import adopt_socket, relay_accepted_socket
+
+_READ_BYTES = 64 * 1024
+_HTTP_PORT = 80
+_HEADERS_FOR_PROXY = (b"proxy-authorization", b"proxy-connection")
+
+
+class ProxyRequestRouter:
+    """Serves the clients of one proxy.
+
+    A server that cannot be reached ends the client's connection. A response of ours would look like a success to curl.
+    """
+
+    def __init__(
+        self,
+        *,
+        connect_to_proxy: Callable[[], Awaitable[socket.socket]],
+        connect_in_cluster: Callable[[str, int], Awaitable[socket.socket | None]],
+    ) -> None:
+        """`connect_in_cluster` returns None for a host outside. Both return non-blocking sockets, or raise OSError."""
+        self._connect_to_proxy = connect_to_proxy
+        self._connect_in_cluster = connect_in_cluster
+
+    async def serve(self, connection: socket.socket, address: object) -> None:
+        """Serves a connection, which a client may use for several hosts. Raises OSError."""
+        client = _HttpPeer(connection, h11.SERVER)
+        try:
+            while isinstance(request := await client.receive(), h11.Request):
+                if await self._serve_request(client, request):
+                    return
+                client.http.start_next_cycle()  # This fails if the connection cannot carry another request.
+        except* h11.ProtocolError, ValueError:
+            pass
+        connection.close()
+
+    async def _serve_request(self, client: _HttpPeer, request: h11.Request) -> bool:
+        """Returns whether the client's connection has become a tunnel."""
+        is_tunnel = request.method == b"CONNECT"
+        url = urlsplit(b"http://" + request.target if is_tunnel else request.target)
+        direct = None
+        if url.scheme == b"http" and url.hostname:
+            direct = await self._connect_in_cluster(url.hostname.decode(), url.port or _HTTP_PORT)
+        with direct or await self._connect_to_proxy() as connection:
+            server = _HttpPeer(connection, h11.CLIENT)
+            if is_tunnel and direct:
+                await client.send(h11.Response(status_code=200, headers=[]))
+            elif is_tunnel:  # The proxy answers by itself, also if a login takes several requests.
+                await server.send(_for_server(request, url.netloc, is_direct=False))
+            else:
+                await server.send(_for_server(request, url.netloc, is_direct=bool(direct)))
+                await _exchange(client, server)
+                if client.http.our_state is not h11.SWITCHED_PROTOCOL:
+                    return False
+            await _join(client, server)
+        return True
+
+
+class _HttpPeer:
+    """A non-blocking socket, and the state of its HTTP/1 connection."""
+
+    def __init__(self, connection: socket.socket, role: type[h11.CLIENT | h11.SERVER]) -> None:
+        self.socket = connection
+        self.http = h11.Connection(role)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    async def receive(self) -> h11.Event | None:
+        """Returns the next event; None if HTTP has paused or ended on this connection."""
+        while (event := self.http.next_event()) is h11.NEED_DATA:
+            self.http.receive_data(await asyncio.get_running_loop().sock_recv(self.socket, _READ_BYTES))
+        return event if isinstance(event, h11.Event) else None
+
+    async def send(self, event: h11.Event) -> None:
+        await asyncio.get_running_loop().sock_sendall(self.socket, self.http.send(event) or b"")
+
+
+def _for_server(request: h11.Request, host: bytes, *, is_direct: bool) -> h11.Request:
+    """Returns a request in HTTP/1.1. A server in the cluster gets only the URL's path, and not the proxy's login."""
+    target = request.target
+    headers = request.headers.raw_items()
+    if b"host" not in dict(request.headers):
+        headers = [(b"Host", host), *headers]
+    if is_direct:
+        target = b"/" + target.partition(b"//" + host)[2].removeprefix(b"/")
+        headers = [(name, value) for name, value in headers if name.lower() not in _HEADERS_FOR_PROXY]
+    return h11.Request(method=request.method, target=target, headers=headers)
+
+
+async def _exchange(client: _HttpPeer, server: _HttpPeer) -> None:
+    """Passes on the body of a request, and meanwhile the response."""
+
+    async def upload() -> None:
+        while isinstance(event := await client.receive(), h11.Data | h11.EndOfMessage):
+            with suppress(OSError):  # A server may respond and close before it has read the body.
+                await server.send(event)
+            if isinstance(event, h11.EndOfMessage):
+                return
+
+    async with asyncio.TaskGroup() as group:
+        uploading = group.create_task(upload())
+        while server.http.their_state in (h11.SEND_RESPONSE, h11.SEND_BODY):
+            event = await server.receive()
+            assert event
+            await client.send(_in_http_1_1(event))
+        uploading.cancel()
+
+
+def _in_http_1_1(event: h11.Event) -> h11.Event:
+    """h11 sends no other version. The client gets that of its request."""
+    if isinstance(event, h11.Response | h11.InformationalResponse):
+        return type(event)(status_code=event.status_code, headers=event.headers, reason=event.reason)
+    return event
+
+
+async def _join(client: _HttpPeer, server: _HttpPeer) -> None:
+    """Begins to relay bytes, first those that either side has sent beyond its last message."""
+    loop = asyncio.get_running_loop()
+    await loop.sock_sendall(server.socket, client.http.trailing_data[0])
+    await loop.sock_sendall(client.socket, server.http.trailing_data[0])
+    await relay_accepted_socket(client.socket, adopt_socket(server.socket.dup()))
