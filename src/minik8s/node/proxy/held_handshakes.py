@@ -9,7 +9,6 @@ import asyncio
 import ctypes
 import socket
 import struct
-from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from typing import NamedTuple
@@ -46,7 +45,8 @@ _SO_ATTACH_FILTER = 26
 _ETH_P_IP = 0x0800
 _PACKET_BYTES_MAX = 0xFFFF
 _RECEIVE_BUFFER_BYTES = 1 << 20  # If it is full, clients repeat their packets.
-_HELD_PER_CLIENT_MAX = 1024  # Likewise.
+# Beyond that, the oldest attempt ends, so that those to a silent host delay no others. Its client repeats its packet.
+_ATTEMPTS_PER_CLIENT_MAX = 1024
 _BURST = 64  # packets, before other sockets have their turn
 _ACCEPT_TIMEOUT_S = 10.0
 _SOURCE = slice(12, 16)  # in the header of IPv4
@@ -80,8 +80,9 @@ class HandshakeHolder:
         """`relay` is the listener that calls `take_server`, at the address of `link`. Raises OSError."""
         self._connect = connect
         self._tasks = tasks
-        self._handshakes: dict[tuple[Address, Address], _Handshake | None] = {}  # None: no answer yet
-        self._counts: Counter[str] = Counter()  # of those, by the client's address
+        self._handshakes: dict[tuple[Address, Address], _Handshake] = {}  # whose destination has accepted
+        self._attempts: dict[str, dict[tuple[Address, Address], asyncio.Task[None]]] = {}
+        """Those without an answer, by the client's IP address, the oldest first."""
         self._loop = asyncio.get_running_loop()
         with ExitStack() as sockets:
             self._receiver = sockets.enter_context(socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM))
@@ -115,14 +116,17 @@ class HandshakeHolder:
 
     def _handle_syn(self, syn: HeldSyn) -> None:
         ends = (syn.client, syn.destination)
-        if self._handshakes.get(ends):  # The client repeats a packet that was lost after its release.
+        if ends in self._handshakes:  # The client repeats a packet that was lost after its release.
             self._release(syn, _ACCEPTED)
-        elif ends not in self._handshakes and self._counts[syn.client[0]] < _HELD_PER_CLIENT_MAX:
-            self._handshakes[ends] = None
-            self._counts[syn.client[0]] += 1
-            self._tasks.create_task(self._answer(syn)).add_done_callback(lambda _: self._forget(syn))
+            return
+        attempts = self._attempts.setdefault(syn.client[0], {})
+        if ends not in attempts:
+            if len(attempts) >= _ATTEMPTS_PER_CLIENT_MAX:
+                attempts.pop(next(iter(attempts))).cancel()
+            attempts[ends] = self._tasks.create_task(self._answer(syn))
 
     async def _answer(self, syn: HeldSyn) -> None:
+        ends = (syn.client, syn.destination)
         try:
             handshake = _Handshake(await self._connect(syn.destination), asyncio.Event())
         except TimeoutError:  # The client decides how long it waits. Its next SYN starts another attempt.
@@ -130,12 +134,15 @@ class HandshakeHolder:
         except OSError as error:
             self._refuse(syn, error)
             return
-        self._handshakes[syn.client, syn.destination] = handshake
+        finally:
+            self._forget_attempt(syn)
+        self._handshakes[ends] = handshake
         try:
             self._release(syn, _ACCEPTED)
             async with asyncio.timeout(_ACCEPT_TIMEOUT_S):
                 await handshake.is_taken.wait()
         finally:
+            del self._handshakes[ends]
             if not handshake.is_taken.is_set():
                 handshake.server.reset()
 
@@ -146,9 +153,13 @@ class HandshakeHolder:
         else:
             self._release(syn, _REFUSED)
 
-    def _forget(self, syn: HeldSyn) -> None:
-        del self._handshakes[syn.client, syn.destination]
-        self._counts -= Counter([syn.client[0]])
+    def _forget_attempt(self, syn: HeldSyn) -> None:
+        ends = (syn.client, syn.destination)
+        attempts = self._attempts.get(syn.client[0], {})
+        if attempts.get(ends) is asyncio.current_task():  # A cancelled attempt may have a successor.
+            del attempts[ends]
+            if not attempts:
+                del self._attempts[syn.client[0]]
 
     def _release(self, syn: HeldSyn, mark: int) -> None:
         with suppress(OSError):  # The client repeats its packet.
