@@ -267,6 +267,54 @@ def test_datagrams_reach_the_ports_outside_that_the_relay_has_inside(machine: in
                 assert client.recvfrom(100) == (b"hello", (WORLD, port))
 
 
+def test_socket_has_one_outside_port_for_all_destinations(machine: int, directory: Path) -> None:
+    def open_socket(pid: int) -> socket.socket:
+        opened = cleanup.enter_context(call_in_network_namespace(pid, lambda: socket.socket(type=socket.SOCK_DGRAM)))
+        opened.settimeout(10)
+        return opened
+
+    def outside_port(client: socket.socket, server: socket.socket, ip: str = WORLD) -> int:
+        destination = (ip, server.getsockname()[1])
+        client.sendto(b"hello", destination)
+        request, sender = server.recvfrom(100)
+        server.sendto(request, sender)
+        assert client.recvfrom(100) == (b"hello", destination)
+        return sender[1]
+
+    with networks(machine, directory, has_ids=False) as made, ExitStack() as cleanup:
+        wait_until(made.may_ping, "the relay")
+        servers = [open_socket(machine) for _ in range(3)]
+        for server in servers:
+            server.bind((WORLD, 0))
+        clients = [open_socket(made.keeper()) for _ in range(2)]
+        ports = [{outside_port(client, server) for server in servers * 2} for client in clients]
+        assert [len(of_client) for of_client in ports] == [1, 1]
+        assert ports[0] != ports[1]
+        # The same server by another address needs another port, by which its responses can be told apart.
+        assert outside_port(clients[0], servers[0], MACHINE) != outside_port(clients[0], servers[0])
+
+
+def test_burst_of_datagrams_waits_for_a_busy_relay(machine: int, directory: Path) -> None:
+    create_socket = functools.partial(socket.socket, type=socket.SOCK_DGRAM)
+    with (
+        networks(machine, directory, has_ids=False) as made,
+        call_in_network_namespace(machine, create_socket) as server,
+        call_in_network_namespace(made.keeper(), create_socket) as client,
+    ):
+        wait_until(made.may_ping, "the relay")
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+        server.settimeout(10)
+        server.bind((WORLD, 8125))
+        os.kill(made.first(), signal.SIGSTOP)
+        try:
+            for _ in range(400):
+                client.sendto(b"metric", (WORLD, 8125))
+        finally:
+            os.kill(made.first(), signal.SIGCONT)
+        for _ in range(400):
+            assert server.recv(100) == b"metric"
+
+
 def test_flow_outlasts_the_closing_of_unused_destinations(machine: int, directory: Path) -> None:
     async def respond_after_refresh() -> bytes:
         loop = asyncio.get_running_loop()
@@ -367,6 +415,35 @@ def test_silent_destination_is_tried_again_for_as_long_as_the_client_waits(machi
         async with ConnectionTasks() as tasks:
             with closing(HandshakeHolder(HOST, (MACHINE, 7070), fail, tasks)):
                 return await asyncio.to_thread(client.connect_ex, (SILENT, 9))
+
+    with (
+        networks(machine, directory, has_ids=False, link="") as made,
+        call_in_network_namespace(made.keeper(), socket.socket) as client,
+    ):
+        wait_until(made.may_ping, "the relay")
+        client.settimeout(30)
+        error = call_in_network_namespace(made.first(), lambda: asyncio.run(connect_through_holder()))
+    assert error == errno.EHOSTUNREACH
+
+
+def test_attempts_to_reach_a_silent_destination_delay_no_other_connection(machine: int, directory: Path) -> None:
+    async def connect_through_holder() -> int:
+        attempts = asyncio.Semaphore(0)
+
+        async def connect(destination: tuple[str, int]) -> RelayConnection:
+            attempts.release()
+            if destination[0] == SILENT:
+                await asyncio.Event().wait()
+            raise OSError(errno.EHOSTUNREACH, "No route to host")
+
+        async with ConnectionTasks() as tasks, asyncio.timeout(60):
+            with closing(HandshakeHolder(HOST, (MACHINE, 7070), connect, tasks)):
+                for port in range(1, 1025):
+                    with call_in_network_namespace(made.keeper(), socket.socket) as impatient:
+                        impatient.setblocking(False)
+                        impatient.connect_ex((SILENT, port))
+                        await attempts.acquire()
+                return await asyncio.to_thread(client.connect_ex, (WORLD, 9))
 
     with (
         networks(machine, directory, has_ids=False, link="") as made,

@@ -97,6 +97,22 @@ def test_burst_that_exceeds_a_default_buffer_is_carried_both_ways(run):
     run(scenario)
 
 
+def test_many_single_queries_do_not_end_an_idle_stream(run):
+    async def scenario():
+        async with echo(b"a") as a:
+            with Served(a, flows_max=4) as service:
+                stream = service.client()
+                await exchange(stream)
+                service.clock.at_s += 3
+                await exchange(stream)
+                for _ in range(10):
+                    await exchange(service.client())
+                assert len(service.flows) == 4
+                assert service.flows.find(service.forwarder, stream.getsockname())
+
+    run(scenario)
+
+
 def test_with_session_affinity_all_ports_of_a_client_lead_to_one_endpoint(run):
     async def scenario():
         async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:

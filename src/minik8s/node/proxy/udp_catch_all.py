@@ -108,6 +108,7 @@ class UdpEgressForwarder:
             listener = OWN_NETWORK.listen(socket.SOCK_DGRAM, target)
             self._servers[target] = UdpServiceForwarder(listener, balancer, self._flows, self._world)
             self._servers[target].on_closed_port = partial(refuse, destination=target)
+            self._servers[target].keeps_ports = True  # STUN tells one server's view of that port to other peers.
         return self._servers[target]
 
     def _rule_for_destination(self, target: Address) -> FrontendRule:

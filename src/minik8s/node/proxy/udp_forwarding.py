@@ -1,9 +1,8 @@
 """Forwards UDP in user space. The datagrams between a client's address and port and one endpoint form a flow.
 
 Each flow has its own socket to the endpoint, so that responses reach their client. It ends when it was idle for a
-while, when its endpoint no longer serves or refuses, or when there are too many flows and it is the one longest unused.
-Datagrams that cannot be forwarded at once are dropped, as in networks. It uses plain sockets, as asyncio needs a task
-to open one.
+while, when its endpoint no longer serves or refuses, or when there are too many flows. Datagrams that cannot be
+forwarded at once are dropped, as in networks. It uses plain sockets, as asyncio needs a task to open one.
 """
 
 import asyncio
@@ -11,6 +10,7 @@ import socket
 from asyncio import sleep
 from collections import OrderedDict
 from collections.abc import Callable
+from itertools import islice
 
 from minik8s.kit.rootless.port_owners import is_pod_or_service_address, refuse_foreign_udp_port
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
@@ -21,6 +21,7 @@ from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
 
 IDLE_S = 120.0  # as the kernel's connection tracking keeps a UDP stream
+_STREAM_S = 2.0  # As there, a flow that is still used after this time is a stream, and not a single query.
 FLOWS_MAX = 4096  # of a whole proxy; each is an open file
 DATAGRAM_BYTES_MAX = 65_535
 BURST = 64  # datagrams of one socket before others are read
@@ -36,11 +37,14 @@ def prepare_for_bursts(connection: socket.socket) -> None:
 class UdpFlow:
     """The flow between one UDP client and one endpoint."""
 
-    def __init__(self, server: UdpServiceForwarder, client: Address, endpoint: ServiceEndpoint) -> None:
-        """Raises OSError."""
+    def __init__(
+        self, server: UdpServiceForwarder, client: Address, endpoint: ServiceEndpoint, source_port: int
+    ) -> None:
+        """`source_port` is that of another flow to the outside, or 0 for a free one. Raises OSError."""
         self.server = server
         self.client = client
         self.endpoint = endpoint
+        self.added_s = 0.0
         self.used_s = 0.0
         self.socket = server.network.create_socket(socket.SOCK_DGRAM)
         try:
@@ -51,7 +55,12 @@ class UdpFlow:
                 refuse_foreign_udp_port(endpoint.ip, port)
                 if is_pod_or_service_address(client[0]):  # The server sees its client, as in tcp_forwarding.py.
                     self.socket.bind((client[0], 0))
+            if source_port:
+                self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                self.socket.bind(("", source_port))
             self.socket.connect((endpoint.ip, port))
+            if server.keeps_ports:  # Only now, because with this option the kernel may choose a port that is in use.
+                self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         except OSError:
             self.socket.close()
             raise
@@ -65,6 +74,7 @@ class UdpFlows:
         self._idle_s = idle_s
         self._flows_max = flows_max
         self._flows: OrderedDict[tuple[UdpServiceForwarder, Address], UdpFlow] = OrderedDict()
+        self._flows_by_client: dict[Address, set[UdpFlow]] = {}
 
     def __len__(self) -> int:
         return len(self._flows)
@@ -88,14 +98,29 @@ class UdpFlows:
     def _longest_unused_flow(self) -> UdpFlow:
         return next(iter(self._flows.values()))
 
+    def _most_dispensable_flow(self) -> UdpFlow:
+        """Returns an old query, or else the stream longest unused. A recent query may still get its response."""
+        older_flows = islice(self._flows.values(), self._flows_max // 2)
+        queries = (flow for flow in older_flows if flow.used_s - flow.added_s < _STREAM_S)
+        return next(queries, self._longest_unused_flow())
+
     def find(self, server: UdpServiceForwarder, client: Address) -> UdpFlow | None:
         return self._flows.get((server, client))
+
+    def shared_port(self, client: Address, endpoint: ServiceEndpoint) -> int:
+        """Returns the source port of a client's flows; 0 if it has none, or if one leads to this endpoint already."""
+        flows = self._flows_by_client.get(client)
+        if not flows or any(flow.endpoint == endpoint for flow in flows):
+            return 0
+        return int(next(iter(flows)).socket.getsockname()[1])
 
     def add_flow(self, flow: UdpFlow) -> None:
         """Adds a new flow, and starts forwarding its responses."""
         if len(self._flows) >= self._flows_max:
-            self.close_flow(self._longest_unused_flow())
+            self.close_flow(self._most_dispensable_flow())
+        flow.added_s = self._clock.monotonic_s()
         self._flows[flow.server, flow.client] = flow
+        self._flows_by_client.setdefault(flow.client, set()).add(flow)
         self.mark_used(flow)
         asyncio.get_running_loop().add_reader(flow.socket, flow.server.forward_to_client, flow)
 
@@ -106,6 +131,9 @@ class UdpFlows:
 
     def close_flow(self, flow: UdpFlow) -> None:
         del self._flows[flow.server, flow.client]
+        self._flows_by_client[flow.client].remove(flow)
+        if not self._flows_by_client[flow.client]:
+            del self._flows_by_client[flow.client]
         asyncio.get_running_loop().remove_reader(flow.socket)
         flow.socket.close()
 
@@ -129,6 +157,7 @@ class UdpServiceForwarder:
         self._flows = flows
         self.network = network
         self.on_closed_port: Callable[[Address], None] = lambda client: None  # called if an endpoint refuses a datagram
+        self.keeps_ports = False  # whether a client has one source port for all endpoints, as with masquerading
         self._listener = listener
         prepare_for_bursts(self._listener)
         asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
@@ -159,8 +188,9 @@ class UdpServiceForwarder:
             return
         client_ip = client[0]
         for endpoint in self._balancer.candidate_endpoints(client_ip):
+            source_port = self._flows.shared_port(client, endpoint) if self.keeps_ports else 0
             try:
-                flow = UdpFlow(self, client, endpoint)
+                flow = UdpFlow(self, client, endpoint, source_port)
             except OSError:
                 self._balancer.record_failure(endpoint)
                 continue
