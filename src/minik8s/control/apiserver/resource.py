@@ -146,7 +146,7 @@ class Resource:
     # Sets missing timestamps in such a status, or in the conditions of an approval: (new, old, current time).
     stamp_status: Callable[[Document, Document, str], None] = _no_op_hook
     validate_status: Callable[[Document, Document], list[Cause]] | None = None
-    # Compares a valid status with the clock: (new, old, current time in seconds).
+    # Compares a valid status with the machine's clock, which its writer follows: (new, old, current time in seconds).
     validate_status_times: Callable[[Document, Document, float], list[Cause]] = _no_time_errors
     # The warnings for an accepted object, (new, old or None), and for an accepted status. They are lazy, because the
     # response has only the first ones.

@@ -17,6 +17,7 @@ from minik8s.api.meta_v1 import document_of
 from minik8s.client.client import Client
 from minik8s.client.events import EventRecorder
 from minik8s.control.apiserver.request.users import User
+from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes.pod_certificates import PodCertificateManager
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -123,3 +124,32 @@ async def test_kubelet_cannot_ask_in_another_name() -> None:
             document = {"metadata": {"name": "r"}, "spec": spec | change}
             with pytest.raises(StatusError, match=why):
                 await setting.manager.client.create(PODCERTIFICATEREQUESTS, document, namespace="default")
+
+
+@scenario
+async def test_moved_clock_brings_one_renewal_from_a_signer_with_the_machines_time(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async with pod_on_node() as setting:
+        setting.manager.clock = SystemClock()
+        request = await setting.ask()
+        await setting.reply(request, issued(request.spec.stubPKCS10Request))
+        first = await setting.files()
+
+        monkeypatch.setattr(SystemClock, "moved_s", 86_400.0)
+        await setting.files()
+        renewal = await setting.open_request()
+        await setting.reply(renewal, issued(renewal.spec.stubPKCS10Request))
+        assert await setting.files() != first
+        assert len((await setting.admin.list(PODCERTIFICATEREQUESTS)).items) == 2
+
+
+@scenario
+async def test_certificate_stays_while_its_renewal_cannot_be_requested() -> None:
+    async with pod_on_node() as setting:
+        request = await setting.ask()
+        await setting.reply(request, issued(request.spec.stubPKCS10Request))
+        first = await setting.files()
+        await setting.admin.delete(SERVICEACCOUNTS, "till", namespace="default")
+        setting.clock.at_s += 1900
+        assert await setting.files() == first

@@ -33,7 +33,7 @@ from minik8s.control.apiserver.storage import null_lists
 from minik8s.control.apiserver.storage.transactions import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata, preparation, validation
 from minik8s.control.apiserver.writes.definition_guard import guard_by_definition
-from minik8s.kit.time.clock import Clock, timestamp
+from minik8s.kit.time.clock import Clock, clock_without_offset, timestamp
 
 _INVALID_MANAGED_FIELDS = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
@@ -136,7 +136,7 @@ class AdmissionPipeline:
         resource = attributes.resource
         causes = await validation.validation_errors(document, attributes)
         if not causes and attributes.old and attributes.subresource == "status":
-            causes = resource.validate_status_times(document, attributes.old, self._clock.now_s())
+            causes = resource.validate_status_times(document, attributes.old, clock_without_offset(self._clock).now_s())
         if causes:
             forbidden_fields = await plugins.permission_errors(document, attributes)
             name = document["metadata"].get("name", "")

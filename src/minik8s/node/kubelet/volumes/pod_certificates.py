@@ -5,6 +5,8 @@
 volume_setup.py calls it whenever it sets up or refreshes a volume, and each call takes the steps that are due. The old
 certificate stays while a new one is awaited. Keys are only in memory and in the volume, so a restarted kubelet asks
 again. As upstream, a refusal is final for the pod.
+
+Signers and pods follow the machine's time. `minik8s clock` only brings forward the renewal of a present certificate.
 """
 
 import asyncio
@@ -20,7 +22,7 @@ from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.client.events import WARNING, EventRecorder
 from minik8s.kit.crypto.pem_blocks import canonical_certificates
-from minik8s.kit.time.clock import Clock
+from minik8s.kit.time.clock import Clock, clock_offset_s, clock_without_offset
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import event_reference
 lazy from minik8s.kit.crypto.stub_requests import new_key_and_stub
@@ -36,6 +38,7 @@ class _Credentials(msgspec.Struct, frozen=True, kw_only=True):
     chain: str
     refresh_at_s: float
     expires_at_s: float
+    clock_offset_s: float  # how far the cluster's clock was ahead when they came
 
 
 class _OpenRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,7 +92,8 @@ class PodCertificateManager:
 
     async def _advance(self, pod: Pod, source: PodCertificateProjection, projection: _Projection) -> None:
         await self._read_answer(pod, projection)
-        is_fresh = projection.credentials and self.clock.now_s() < projection.credentials.refresh_at_s
+        credentials = projection.credentials
+        is_fresh = credentials and self.clock.now_s() < credentials.refresh_at_s + credentials.clock_offset_s
         if is_fresh or projection.request or projection.refusal:
             return
         projection.request = await self._create_request(pod, source)
@@ -155,6 +159,7 @@ class PodCertificateManager:
             chain="".join(canonical_certificates(status.certificateChain)),
             refresh_at_s=status.beginRefreshAt.timestamp(),
             expires_at_s=status.notAfter.timestamp(),
+            clock_offset_s=clock_offset_s(self.clock),
         )
 
     def _warn_if_late(self, pod: Pod, projection: _Projection) -> None:
@@ -165,6 +170,6 @@ class PodCertificateManager:
             (credentials.refresh_at_s + _OVERDUE_S, "CertificateOverdueForRefresh", "PodCertificate refresh overdue"),
             (credentials.expires_at_s, "CertificateExpired", "PodCertificate expired"),
         ):
-            if self.clock.now_s() > at_s and reason not in projection.warned:
+            if clock_without_offset(self.clock).now_s() > at_s and reason not in projection.warned:
                 projection.warned.add(reason)
                 self.events.event(event_reference(pod), WARNING, reason, message)
