@@ -102,7 +102,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
             if policy == "Never":
                 message = f'Container image "{image}" is not present with pull policy of Never'
                 events.record(WARNING, "ErrImageNeverPull", message)
-                raise LaunchError("ErrImageNeverPull", message)
+                raise LaunchError("ErrImageNeverPull", message, image=image)
 
             events.record(NORMAL, "Pulling", f'Pulling image "{image}"')
             if logins is None:
@@ -115,7 +115,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
                 self._report_missing_secrets(pod, missing_secrets)
                 events.record(WARNING, "Failed", f'Failed to pull image "{image}": {error.message}')
                 events.record(WARNING, "Failed", f"Error: {reason}")
-            raise LaunchError(reason, message, is_passing=is_runtime_away) from error
+            raise LaunchError(reason, message, is_passing=is_runtime_away, image=image) from error
 
     async def _may_use_present_image(self, image: str, view: ImageView, logins: Sequence[RegistryLogin]) -> bool:
         """Returns whether a pod with these logins may use an image that is on the node."""

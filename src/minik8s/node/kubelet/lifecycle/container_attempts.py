@@ -92,7 +92,7 @@ class ContainerStartHistory:
         """Records that a container, or the sandbox, could not be started. It is tried again after a delay."""
         name = action.name if isinstance(action, StartContainer) else SANDBOX
         now_s = self._clock.now_s()
-        self.failures[name] = StartFailure(error.reason, error.message, now_s)
+        self.failures[name] = StartFailure(error.reason, error.message, now_s, error.image)
         if error.reason == "CreateContainerConfigError":
             return  # As upstream, the delay does not grow while a container waits for a ConfigMap or Secret.
         is_restart = isinstance(action, StartContainer) and action.replaces

@@ -15,6 +15,7 @@ class LaunchError(Exception):
         is_passing: bool = False,
         awaits_wake: bool = False,
         verdict: PodRejection | None = None,
+        image: str = "",
     ) -> None:
         super().__init__(message)
         self.reason = reason
@@ -23,3 +24,4 @@ class LaunchError(Exception):
         self.is_passing = is_passing
         self.awaits_wake = awaits_wake  # no retry is needed: the pod's worker is woken when the problem has ended
         self.verdict = verdict  # set if the pod can never start on this node
+        self.image = image  # the missing image: that of the container, or of one of its volumes

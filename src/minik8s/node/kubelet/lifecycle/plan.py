@@ -98,6 +98,7 @@ class StartFailure(msgspec.Struct, frozen=True):
     reason: str  # CreateContainerError, RunContainerError, ErrImagePull, …
     message: str
     at_s: float
+    image: str = ""  # the image that is missing
 
     @property
     def back_off_reported_at_s(self) -> float:

@@ -74,7 +74,7 @@ def _uncreated_state(
     """Returns the state of a container that the runtime does not have, and how its last attempt ended."""
     waiting: Document = {"reason": reason}
     if failure := facts.failures.get(container.name):
-        waiting = _start_failure_state(container, failure, facts)
+        waiting = _start_failure_state(failure, facts)
     elif (failure := facts.failures.get(SANDBOX)) and not view.ready_sandbox:
         # Upstream reports this only as an event; the status is where users look first.
         waiting = {"reason": reason, "message": failure.message}
@@ -139,7 +139,7 @@ def _container_state(
     crash_loop = facts.crash_loops.get(container.name)
     is_delayed = container_actions.next_container_start_at_s(container.name, latest, facts) > latest.finished_at_s
     if is_delayed and failure and failure.at_s > latest.finished_at_s:
-        return {"waiting": _start_failure_state(container, failure, facts)}, termination
+        return {"waiting": _start_failure_state(failure, facts)}, termination
     if is_delayed and (crash_loop or failure):
         delay_s = crash_loop.delay_s if crash_loop else facts.policy.first_s
         return {"waiting": _crash_loop_state(pod, container, delay_s)}, termination
@@ -155,10 +155,10 @@ def _crash_loop_state(pod: Pod, container: Container, delay_s: float) -> Documen
     return {"reason": "CrashLoopBackOff", "message": f"back-off {delay} restarting failed {subject}"}
 
 
-def _start_failure_state(container: Container, failure: StartFailure, facts: PodSyncInputs) -> Document:
+def _start_failure_state(failure: StartFailure, facts: PodSyncInputs) -> Document:
     """Returns why a container is not started."""
     if failure.reason in PULL_ERRORS and failure.back_off_reported_at_s <= facts.now_s:
-        why = f'Back-off pulling image "{container.image}": {failure.reason}: {failure.message}'
+        why = f'Back-off pulling image "{failure.image}": {failure.reason}: {failure.message}'
         return {"reason": "ImagePullBackOff", "message": why}
     return {"reason": failure.reason, "message": failure.message}
 

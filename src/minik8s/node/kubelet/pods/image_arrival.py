@@ -3,7 +3,7 @@
 As upstream, the back-off delays pulls, and not the use of an image that is present. The pod's worker calls this.
 """
 
-from minik8s.api.core_v1 import Container
+from minik8s.api.core_v1 import Container, Pod
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.container_attempts import ContainerStartHistory
 from minik8s.node.kubelet.lifecycle.plan import PULL_ERRORS
@@ -32,8 +32,8 @@ class ImageArrivalCheck:
 
         Each image ends the back-off once, because the pod may lack the credentials to use it.
         """
-        containers = self._waiting_containers()
-        if not containers:
+        awaited = self._awaited_images()
+        if not awaited:
             self.due_at_s = None
             return
         now_s = self._clock.now_s()
@@ -43,22 +43,36 @@ class ImageArrivalCheck:
             return
         self.due_at_s = now_s + CHECK_INTERVAL_S
 
-        for container in containers:
+        for name, reference in awaited.items():
             try:
-                image = await self._cri.image_status(container.image or "")
+                image = await self._cri.image_status(reference)
             except CriError:
                 continue  # The worker reports a runtime that fails, and the next check follows.
-            if image.id and image.id != self._tried_ids.get(container.name):
-                self._tried_ids[container.name] = image.id
-                self._attempts.record_image_arrival(container.name)
+            if image.id and image.id != self._tried_ids.get(name):
+                self._tried_ids[name] = image.id
+                self._attempts.record_image_arrival(name)
                 self._tracked.changed.set()
 
-    def _waiting_containers(self) -> list[Container]:
-        """Returns the containers that lack their image, and would take it from the node."""
+    def _awaited_images(self) -> dict[str, str]:
+        """Returns the missing images that containers would take from the node, by the container's name."""
         pod = self._tracked.pod
         failures = self._attempts.failures
-        names = {name for name, failure in failures.items() if failure.reason in _MISSING_IMAGE_REASONS}
-        if pod is None or not names:
-            return []
-        waiting = [container for container in all_containers(pod) if container.name in names]
-        return [container for container in waiting if container.imagePullPolicy != "Always"]
+        missing = {
+            name: failure.image for name, failure in failures.items() if failure.reason in _MISSING_IMAGE_REASONS
+        }
+        if pod is None or not missing:
+            return {}
+        awaited = {}
+        for container in all_containers(pod):
+            image = missing.get(container.name)
+            if image and _pull_policy(pod, container, image) != "Always":
+                awaited[container.name] = image
+        return awaited
+
+
+def _pull_policy(pod: Pod, container: Container, image: str) -> str | None:
+    """Returns the policy for the image of a container, or for that of a volume."""
+    if image == container.image:
+        return container.imagePullPolicy
+    sources = (volume.image for volume in pod.spec.volumes or ())
+    return next((source.pullPolicy for source in sources if source and source.reference == image), None)

@@ -176,5 +176,5 @@ class BackOffEventEmitter:
                 self._event(WARNING, "BackOff", f"Back-off restarting failed container {name} in pod {pod}", name)
             elif reason == "ImagePullBackOff" and self._last_events.get(name) != failures[name].at_s:
                 self._last_events[name] = failures[name].at_s
-                self._event(NORMAL, "BackOff", f'Back-off pulling image "{container["image"]}"', name)
+                self._event(NORMAL, "BackOff", f'Back-off pulling image "{failures[name].image}"', name)
                 self._event(WARNING, "Failed", "Error: ImagePullBackOff", name)
