@@ -99,3 +99,26 @@ def test_advice_is_about_the_login_if_the_registry_denies(policy: str, message: 
     answer = ask([web, own_node(), *[login] * bool(spec)])
     assert advice in answer.advice
     assert ("nodes can reach" in answer.advice) == (message == "no route")
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "policy", "expected"),
+    [
+        ("ErrImageNeverPull", 'Container image "model:1" is not present', "Never", "image load model:1"),
+        ("ErrImagePull", 'failed to pull "docker.io/library/model:1": no', "IfNotPresent", "image load model:1"),
+        ("ImagePullBackOff", 'Back-off pulling image "model:1"', "Always", "/volumes/0/image/pullPolicy"),
+        ("ImagePullBackOff", 'Back-off pulling image "web:1"', "Always", "image load web:1"),
+        ("ImageVolumeMountFailed", 'the image "model:1" has no path "bin"', "Never", 'has no path "bin"'),
+    ],
+    ids=["never pulled", "not pulled", "always pulled", "the container's own", "wrong subPath"],
+)
+def test_image_of_a_volume_is_told_from_that_of_the_container(
+    reason: str, message: str, policy: str, expected: str
+) -> None:
+    volumes = f"volumes: [{{name: v, image: {{reference: 'model:1', pullPolicy: {policy}}}}}]"
+    state = {"state": {"waiting": {"reason": reason, "message": message}}}
+    web = pod("web-new", "volumeMounts: [{name: v, mountPath: /v}]", volumes, state=state)
+    answer = ask([*workload("Deployment", web), own_node()])
+    text = f"{answer.cause} {answer.advice} {answer.fix and command_of(answer)}"
+    assert answer.is_problem and expected in text
+    assert ("web:1" in text) == ("web:1" in message)

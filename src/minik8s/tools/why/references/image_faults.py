@@ -13,7 +13,7 @@ from minik8s.tools.why.answers.causes import Wording
 from minik8s.tools.why.answers.diagnosis import Diagnosis, ShellCommand
 from minik8s.tools.why.objects.previous_revision import UNDO_ADVICE
 
-_NEVER = "the image {image} is not on the node, and imagePullPolicy Never forbids pulling it"
+_NEVER = "the image {image} is not on the node, and {policy_field} Never forbids pulling it"
 _NOT_PULLED = "the image {image} cannot be pulled{error_note}"
 _LOAD = "minik8s image load {image_argument}"
 _CHECK = "Check that the image {image} exists{access_advice}."
@@ -23,7 +23,7 @@ _ADD_LOGIN = (
     ". If it is private, run `kubectl -n {namespace} create secret docker-registry NAME --docker-server={registry} "
     "--docker-username=USER --docker-password=PASSWORD`, and add that Secret to imagePullSecrets"
 )
-_ALWAYS = "the imagePullPolicy Always, the default for the tag latest, pulls even an image that is loaded"
+_ALWAYS = "the {policy_field} Always, the default for the tag latest, pulls even an image that is loaded"
 
 
 class ImageFault(Enum):
@@ -56,7 +56,7 @@ class ImageFault(Enum):
         assumption="you have loaded the image, and it should run without a pull",
     )
     PULLED_AGAIN = Wording(
-        _NOT_PULLED + "{secrets_note}. A node has this image, but the imagePullPolicy Always, "
+        _NOT_PULLED + "{secrets_note}. A node has this image, but the {policy_field} Always, "
         "the default for the tag latest, pulls it again",
         assumption="the image on the nodes is the right one",
     )
@@ -78,6 +78,7 @@ class ImageFact(msgspec.Struct, frozen=True):
     registry: str = ""
     namespace: str = ""
     secret: str = ""
+    policy_field: str = "imagePullPolicy"
     is_denied: bool = False  # Docker Hub also denies access to an image that does not exist.
     has_secrets: bool = False  # whether the pod has imagePullSecrets
     namesakes: Sequence[str] = ()  # the images of the nodes that only differ in their tag or registry

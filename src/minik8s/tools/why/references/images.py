@@ -1,4 +1,4 @@
-"""Finds out why the image of a container cannot be pulled. Pure.
+"""Finds out why the image of a container or of its volume cannot be pulled. Pure.
 
 The checks return facts, which `image_faults` words.
 """
@@ -16,7 +16,7 @@ from minik8s.tools.why.answers.diagnosis import Diagnosis, ShellCommand
 from minik8s.tools.why.objects.cluster_objects import ClusterObjects, similar_name
 from minik8s.tools.why.objects.pod_template import PodTemplate, template_of
 from minik8s.tools.why.objects.previous_revision import rollout_undo_command
-from minik8s.tools.why.objects.spec_edits import APPEND, FieldEdit
+from minik8s.tools.why.objects.spec_edits import APPEND, FieldEdit, Path
 from minik8s.tools.why.references.image_faults import ImageFact, ImageFault
 from minik8s.tools.why.references.missing_references import diagnose_first_broken, find_references
 from minik8s.tools.why.references.reference_checks import DOCKER_KEYS, registries_of, registry_of
@@ -26,52 +26,75 @@ _DENIED = re.compile(r"unauthorized|authentication|denied|forbidden|no basic aut
 _UNKNOWN_CA = "x509: certificate signed by unknown authority"
 
 
-class _ImageUse(NamedTuple):
-    """A container of a pod, and the field of the spec that has it."""
+class ImageUse(NamedTuple):
+    """An image that a pod names, in a container or in a volume."""
 
     pod: Document
-    field: str
-    container: Document
     template: PodTemplate
+    path: Path  # of the container, or of the volume's source, in the spec
+    image: str
+    policy: str | None
+    volume: str = ""  # its name
 
-    def change_command(self, field: str, value: str) -> ShellCommand | None:
-        return self.template.change_command([FieldEdit((self.field, self.container["name"], field), value)], self.pod)
+    @property
+    def policy_field(self) -> str:
+        return "pullPolicy" if self.volume else "imagePullPolicy"
+
+    def image_command(self, image: str) -> ShellCommand | None:
+        edit = FieldEdit((*self.path, "reference" if self.volume else "image"), image)
+        return self.template.change_command([edit], self.pod)
+
+    def pull_if_missing_command(self) -> ShellCommand | None:
+        return self.template.change_command([FieldEdit((*self.path, self.policy_field), "IfNotPresent")], self.pod)
 
 
-def diagnose_image(pod: Document, status: Document, reason: str, message: str, objects: ClusterObjects) -> Diagnosis:
-    """Returns why the image of a container is not there. `status` is the container's status."""
-    field, container = container_of(pod, status["name"])
-    use = _ImageUse(pod, field, container, template_of(pod, objects))
+def failed_use(pod: Document, container_name: str, message: str, objects: ClusterObjects) -> ImageUse:
+    """Returns the image that a container waits for. Only the kubelet's message tells its own from a volume's."""
+    field, container = container_of(pod, container_name)
+    template = template_of(pod, objects)
+    uses = [ImageUse(pod, template, (field, container_name), container["image"], container.get("imagePullPolicy"))]
+    mounted = {mount["name"] for mount in container.get("volumeMounts") or ()}
+    for volume in pod["spec"].get("volumes") or ():
+        if volume["name"] in mounted and (source := volume.get("image")):
+            path = "volumes", volume["name"], "image"
+            uses.append(ImageUse(pod, template, path, source["reference"], source.get("pullPolicy"), volume["name"]))
+    named = {_with_tag(quoted) for quoted in re.findall(r'"([^"]+)"', message)}
+    return next((use for use in uses if _with_tag(use.image) in named), uses[0])
+
+
+def diagnose_image(use: ImageUse, reason: str, message: str, objects: ClusterObjects) -> Diagnosis:
+    """Returns why an image is not there. `reason` is that of the waiting container."""
     if reason == "ErrImageNeverPull":
-        return _forbidden_pull(use, objects).diagnosis()
-    if reason == "InvalidImageName":
-        return _invalid_name(use).diagnosis()
-    if credentials := _diagnose_pull_secrets(pod, container["image"], message, objects):
-        return credentials.with_symptom(_failed_pull(container["image"], message).diagnosis().cause)
-    return _cause_of_failed_pull(use, message, objects).diagnosis()
+        fact = _forbidden_pull(use, objects)
+    elif reason == "InvalidImageName":
+        fact = _invalid_name(use)
+    elif credentials := _diagnose_pull_secrets(use.pod, use.image, message, objects):
+        return credentials.with_symptom(_failed_pull(use.image, message).diagnosis().cause)
+    else:
+        fact = _cause_of_failed_pull(use, message, objects)
+    diagnosis = replace(fact, policy_field=use.policy_field).diagnosis()
+    return diagnosis.with_subject(f"its volume {use.volume} is not mounted") if use.volume else diagnosis
 
 
-def _forbidden_pull(use: _ImageUse, objects: ClusterObjects) -> ImageFact:
-    image = use.container["image"]
+def _forbidden_pull(use: ImageUse, objects: ClusterObjects) -> ImageFact:
     if not runs_in_minik8s(use.pod, objects):
-        return ImageFact(ImageFault.NEVER_PULLED, image, use.change_command("imagePullPolicy", "IfNotPresent"))
-    return ImageFact(ImageFault.NOT_LOADED, image, namesakes=_namesakes(image, _known_images(objects)))
+        return ImageFact(ImageFault.NEVER_PULLED, use.image, use.pull_if_missing_command())
+    return ImageFact(ImageFault.NOT_LOADED, use.image, namesakes=_namesakes(use.image, _known_images(objects)))
 
 
-def _invalid_name(use: _ImageUse) -> ImageFact:
-    image = use.container["image"]
-    valid_name = re.sub(r"\s+|:$", "", image).lower()
-    fix = use.change_command("image", valid_name) if valid_name != image else None
-    return ImageFact(ImageFault.INVALID_NAME, image, fix, meant_image=valid_name)
+def _invalid_name(use: ImageUse) -> ImageFact:
+    valid_name = re.sub(r"\s+|:$", "", use.image).lower()
+    fix = use.image_command(valid_name) if valid_name != use.image else None
+    return ImageFact(ImageFault.INVALID_NAME, use.image, fix, meant_image=valid_name)
 
 
 def _failed_pull(image: str, message: str) -> ImageFact:
     return ImageFact(ImageFault.FAILED_PULL, image, error=_root_cause(message))
 
 
-def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects) -> ImageFact:
+def _cause_of_failed_pull(use: ImageUse, message: str, objects: ClusterObjects) -> ImageFact:
     pod = use.pod
-    image = use.container["image"]
+    image = use.image
     fact = partial(replace, _failed_pull(image, message), registry=registry_of(image), namespace=namespace_of(pod))
     is_in_minik8s = runs_in_minik8s(pod, objects)
     if is_in_minik8s and _UNKNOWN_CA in message:
@@ -84,10 +107,10 @@ def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects)
 
     present = _known_images(objects)
     if meant := similar_name(image, present):
-        return fact(fault=ImageFault.MISSPELLED, fix=use.change_command("image", meant), meant_image=meant)
+        return fact(fault=ImageFault.MISSPELLED, fix=use.image_command(meant), meant_image=meant)
 
     is_present = _with_tag(image) in map(_with_tag, present)
-    is_always_pulled = use.container.get("imagePullPolicy") == "Always"
+    is_always_pulled = use.policy == "Always"
     if not is_present and (undo := rollout_undo_command(use.template, objects, pod=pod)):
         fault = ImageFault.NEW_AND_ALWAYS_PULLED if is_always_pulled and is_in_minik8s else ImageFault.NEW_IN_REVISION
         return fact(fault=fault, fix=undo)
@@ -96,7 +119,7 @@ def _cause_of_failed_pull(use: _ImageUse, message: str, objects: ClusterObjects)
     namesakes = _namesakes(image, present)
     # A Node lists its images late, and only the largest ones. So an image that it does not list can be there.
     if is_always_pulled and (is_present or is_in_minik8s):
-        fix = use.change_command("imagePullPolicy", "IfNotPresent")
+        fix = use.pull_if_missing_command()
         fault = ImageFault.PULLED_AGAIN if is_present else ImageFault.ALWAYS_PULLED
         return fact(fault=fault, fix=fix, namesakes=namesakes)
     fault = ImageFault.UNAVAILABLE_IN_MINIK8S if is_in_minik8s else ImageFault.UNAVAILABLE

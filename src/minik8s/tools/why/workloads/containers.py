@@ -37,7 +37,13 @@ from minik8s.tools.why.workloads.probes import diagnose_probes
 from minik8s.tools.why.workloads.running_containers import diagnose_running_init_container
 
 _AFTER_REFUSAL = "Change the machine as the message says. Then `minik8s down` and `minik8s up` restart the cluster."
-_NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
+_NOT_STARTED = (
+    "CreateContainerError",
+    "RunContainerError",
+    "StartError",
+    "ContainerCannotRun",
+    "ImageVolumeMountFailed",
+)
 _LOST = "ContainerStatusUnknown"  # The message and the exit code of such a termination are the kubelet's.
 _SIGNALS = {137: "SIGKILL", 139: "SIGSEGV", 143: "SIGTERM"}  # by exit code
 _KILLED = (137, 143)
@@ -98,11 +104,12 @@ def _diagnose_waiting(container: ContainerContext, status: Document) -> Diagnosi
     if cause := refusal_in(message):
         return Diagnosis(f"container {container.name} is refused: {cause}", advice=_AFTER_REFUSAL)
     if reason in images.ERRORS:
+        use = images.failed_use(pod, container.name, message, objects)
         pull_errors = [error for error in container.event_messages("Failed") if "pull" in error and ":" in error]
-        if "Back-off" in message and pull_errors:
+        if "Back-off" in message and pull_errors and not use.volume:  # The events of a volume are the pod's.
             message = pull_errors[0]
-        diagnosis = images.diagnose_image(pod, status, reason, message, objects)
-        return diagnosis.with_origin(("images", "", container.spec.get("image", ""))).with_named("image")
+        diagnosis = images.diagnose_image(use, reason, message, objects)
+        return diagnosis.with_origin(("images", "", use.image)).with_named("image")
     if reason == "CreateContainerConfigError":
         return diagnose_references(pod, objects) or _configuration_error(container, message).diagnosis()
     if reason in _NOT_STARTED:
