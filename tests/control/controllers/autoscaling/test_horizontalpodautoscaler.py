@@ -313,3 +313,21 @@ def test_target_without_pods_shows_the_whole_load():
     cluster.reconcile()
     (shown,) = cluster.only(HORIZONTALPODAUTOSCALERS).status.currentMetrics
     assert (size_of(cluster), shown.external.current.averageValue) == (20, "100")
+
+
+@pytest.mark.parametrize(
+    ("metrics", "spec", "expected"),
+    [
+        ([queue("absent", averageValue="5")], {}, 0),
+        ([queue("empty", averageValue="5")], {}, 2),
+        (TWENTY, behavior(scaleUp={"selectPolicy": "Disabled"}), 2),
+        (TWENTY, {}, 20),
+    ],
+    ids=["no metric", "no load", "no growth", "load"],
+)
+def test_raised_minimum_ends_a_zero_only_if_a_metric_can_be_read(metrics, spec, expected):
+    cluster = autoscaled(0, metrics, minReplicas=2, **spec)
+    zero = {"type": "ScaledToZero", "status": "True"}
+    cluster.change(HORIZONTALPODAUTOSCALERS, "web", status={"desiredReplicas": 0, "conditions": [zero]})
+    cluster.reconcile()
+    assert size_of(cluster) == expected

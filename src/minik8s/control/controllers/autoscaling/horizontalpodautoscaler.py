@@ -49,6 +49,7 @@ from minik8s.kit.time.cluster_timers import RoutineDelay
 
 _COMPONENT = "horizontal-pod-autoscaler"
 _GOT_SCALE = "the HPA controller was able to get the target's current scale"
+_BELOW_MIN = "Current number of replicas below Spec.MinReplicas"
 _TRIES_MAX = 5  # attempts to scale a target that is being changed concurrently, for example by its own controller
 _CANNOT_GET_SCALE = "the HPA controller was unable to get the target's current scale"
 _SCALED_TO_ZERO = AutoscalerCondition(
@@ -160,9 +161,9 @@ class HorizontalPodAutoscalerController:
         if current > spec.maxReplicas:
             desired = spec.maxReplicas
             reason = "Current number of replicas above Spec.MaxReplicas"
-        elif current < min_replicas:
+        elif 0 < current < min_replicas:  # As upstream, a target leaves zero only while a metric can be read.
             desired = min_replicas
-            reason = "Current number of replicas below Spec.MinReplicas"
+            reason = _BELOW_MIN
         else:
             best = await self._evaluate_metrics(autoscaler, state, scale, outcome)
             down_window_s = self._context.config.autoscaling.down_window_s
@@ -170,6 +171,9 @@ class HorizontalPodAutoscalerController:
             desired, findings = limit_replicas(best.replicas, current, bounds, state.history, now_s)
             outcome.findings += findings
             reason = f"{best.name} above target" if best.replicas > current else "All metrics below target"
+            if not current:
+                desired = max(desired, min_replicas)
+                reason = reason if best.replicas else _BELOW_MIN
 
         if desired != current:
             if not desired:
