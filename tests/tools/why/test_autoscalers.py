@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.tools.why.cluster_states import RUNNING, ask, document, pod, workload
+from tests.tools.why.cluster_states import RUNNING, ask, command_of, document, pod, workload
 
 UNABLE = "unable to fetch metrics from resource metrics API"
 
@@ -35,3 +35,20 @@ def test_metrics_server_is_missing_only_if_its_api_was_not_found(message: str, i
     answer = ask([autoscaler, *workload("Deployment", pod(state=RUNNING))])
     assert answer.is_problem
     assert ("has no metrics server" if is_missing else message) in answer.cause
+
+
+@pytest.mark.parametrize(("metric", "can_wake"), [("External", True), ("Resource", False)])
+def test_workload_at_zero_is_scaled_by_hand_only_if_its_autoscaler_has_nothing_to_measure(
+    metric: str, can_wake: bool
+) -> None:
+    spec = (
+        f"spec: {{metrics: [{{type: {metric}}}], scaleTargetRef: {{apiVersion: apps/v1, kind: Deployment, name: web}}}}"
+    )
+    conditions = "{type: ScaledToZero, status: 'True'}, {type: ScalingActive, status: 'False'}"
+    autoscaler = document(
+        "autoscaling/v2/HorizontalPodAutoscaler", "web", f"{spec}, status: {{conditions: [{conditions}]}}"
+    )
+    deployment, *_ = workload("Deployment", pod(state=RUNNING), spec="replicas: 0")
+    answer = ask([deployment, autoscaler])
+    assert ("HorizontalPodAutoscaler shop/web has scaled it to 0" in answer.cause) == can_wake == (not answer.fix)
+    assert can_wake or "--replicas=1" in command_of(ask([autoscaler, deployment]))

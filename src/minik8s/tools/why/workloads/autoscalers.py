@@ -2,7 +2,7 @@
 
 import re
 
-from minik8s.api.documents import Document, namespace_of, status_of
+from minik8s.api.documents import Document, is_condition_true, namespace_of, status_of
 from minik8s.tools.why.answers.diagnosis import (
     Diagnosis,
     healthy_diagnosis,
@@ -10,7 +10,13 @@ from minik8s.tools.why.answers.diagnosis import (
     replace_field_command,
     unknown_diagnosis,
 )
-from minik8s.tools.why.objects.cluster_objects import RESOURCES, ClusterObjects, condition_or_empty, display_name
+from minik8s.tools.why.objects.cluster_objects import (
+    RESOURCES,
+    ClusterObjects,
+    condition_or_empty,
+    display_name,
+    key_of,
+)
 from minik8s.tools.why.objects.pod_template import PodTemplate, resources_of, template_of
 from minik8s.tools.why.objects.spec_edits import FieldEdit
 from minik8s.tools.why.workloads.deletion import APISERVICES
@@ -34,7 +40,7 @@ def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagno
     able = condition_or_empty(autoscaler, "AbleToScale")
     if able.get("status") == "False":
         return Diagnosis(f"{subject} does nothing: {able.get('message')}", advice="Check its scaleTargetRef.")
-    if active.get("reason") == "ScalingDisabled" and target:
+    if target and (active.get("reason") == "ScalingDisabled" or _lacks_pods_to_measure(autoscaler, target)):
         why = f"{subject} does nothing: {display_name(target)} is scaled to 0"
         return Diagnosis(why, PodTemplate(target).scale_command(max(1, spec.get("minReplicas") or 1)))
     if active.get("reason") == "AmbiguousSelector":
@@ -45,6 +51,21 @@ def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagno
     if target and objects.is_asked_about(autoscaler) and (problem := objects.problem_of(target)):
         return problem.with_subject(f"{subject} wants {status_of(autoscaler).get('desiredReplicas')} pods")
     return _diagnose_limits(autoscaler, active, able)
+
+
+def autoscaler_at_zero(workload: Document, objects: ClusterObjects) -> Document | None:
+    """Returns the autoscaler that has scaled a workload to zero, and can scale it up again."""
+    for autoscaler in objects.list_objects(RESOURCES["HorizontalPodAutoscaler"], namespace_of(workload)):
+        target = _scale_target(autoscaler, objects) if is_condition_true(autoscaler, "ScaledToZero") else None
+        if target and key_of(target) == key_of(workload) and not _lacks_pods_to_measure(autoscaler, target):
+            return autoscaler
+    return None
+
+
+def _lacks_pods_to_measure(autoscaler: Document, target: Document) -> bool:
+    """Whether the target is scaled to zero, and all metrics come from its pods."""
+    types = {metric["type"] for metric in autoscaler["spec"].get("metrics") or ()}
+    return target["spec"].get("replicas") == 0 and types.isdisjoint(("External", "Object"))
 
 
 def _scale_target(autoscaler: Document, objects: ClusterObjects) -> Document | None:
