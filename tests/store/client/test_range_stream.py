@@ -102,3 +102,14 @@ async def test_user_streams_only_the_keys_that_it_may_read():
         assert [kv.value async for part in client.range_stream(prefix="team/") for kv in part] == [b"1"]
         with pytest.raises(PermissionDenied):
             await anext(client.range_stream(prefix=""))
+
+
+@scenario
+async def test_continued_stream_ends_at_its_limit_within_a_part():
+    async with relayed(2) as (service, relays, client):
+        await fill(service, 500_000)
+        parts = client.range_stream(prefix="k/", limit=21)
+        keys = [kv.key for kv in await anext(parts)]
+        (await relay_in_use(client, relays)).reset()
+        keys += [kv.key async for part in parts for kv in part]
+        assert keys == KEYS[:21]

@@ -154,3 +154,19 @@ async def test_taint_rule_reports_a_trial_and_then_evicts():
         assert "1 allocated device selected. 1 pod would be evicted in 1 namespace" in message
         await client.patch(DEVICETAINTRULES, "r", {"spec": {"taint": {"effect": "NoExecute"}}})
         assert await state() == (True, "Completed", "1 pod evicted since starting the controller.")
+
+
+@in_virtual_time
+async def test_deleted_rule_evicts_no_pod_although_the_cache_still_has_it():
+    async with steered_controllers(DeviceTaintEviction) as (client, transport):
+        made = Claims(client)
+        await client.create(
+            DEVICETAINTRULES, {"metadata": {"name": "r"}, "spec": {"deviceSelector": {}, "taint": TAINT}}
+        )
+        await settle(2)
+        with transport.lagging("devicetaintrules"):
+            await client.delete(DEVICETAINTRULES, "r")
+            await made.allocated("one", await made.pod("a", {"name": "gpu", "resourceClaimName": "one"}, nodeName="n1"))
+            await settle(2)
+        await settle(2)
+        assert (await client.get(PODS, "a", namespace="default")).metadata.deletionTimestamp is None

@@ -117,3 +117,15 @@ async def test_write_that_fails_is_repeated_or_keeps_the_old_version_stored(
         await migrate(client)
         await settle(20)
         assert (await true_conditions(client), await stored_versions(client)) == ([result], stored)
+
+
+@in_virtual_time
+async def test_object_with_the_very_revision_of_the_migration_is_written_too() -> None:
+    async with steered_controllers(StorageVersionMigrator) as (client, _):
+        revision = (await store_cart_in_old_version(client)).metadata.resourceVersion
+        await migrate(client)
+        await client.patch(
+            STORAGEVERSIONMIGRATIONS, "m", {"status": {"resourceVersion": revision}}, subresource="status"
+        )
+        await settle(10)
+        assert (await client.get(CARTS, "a", namespace="default")).metadata.resourceVersion != revision

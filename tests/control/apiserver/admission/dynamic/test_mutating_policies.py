@@ -244,3 +244,13 @@ async def test_a_change_that_admission_undoes_counts_for_no_generation(resource,
         client, removal = Client(api), [{"op": "remove", "path": f"{holder}/annotations"}]
         made = await client.create(resource, DEPLOYMENT)
         assert await client.patch(resource, "a", removal, "application/json-patch+json") == made
+
+
+@scenario
+async def test_binding_that_matches_only_after_the_first_round_is_not_invoked():
+    async with local_api() as api:
+        label = '[JSONPatch{op: "add", path: "/metadata/labels", value: {"late": "yes"}}]'
+        await install(api, policy(APPEND, label, reinvocationPolicy="IfNeeded"))
+        spec = {"policyName": "p", "matchResources": {"objectSelector": {"matchLabels": {"late": "yes"}}}}
+        await put(api, "mutatingadmissionpolicybindings", {"metadata": {"name": "late"}, "spec": spec})
+        assert (await Client(api).create("configmaps", CONFIG_MAP))["data"]["k"] == "vaa"
