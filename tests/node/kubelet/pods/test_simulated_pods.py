@@ -69,3 +69,10 @@ def test_simulated_pod_replaces_csi_and_nfs_volumes_with_empty_dir_but_keeps_pvc
     assert all(each.emptyDir for each in simulated_pod(api_pod(volumes=volumes)).spec.volumes)
     [kept] = simulated_pod(api_pod(volumes=[{"name": "c", "persistentVolumeClaim": {"claimName": "c"}}])).spec.volumes
     assert kept.persistentVolumeClaim
+
+
+def test_pod_that_ignores_missing_objects_waits_for_no_signer():
+    certificate = {"podCertificate": {"signerName": "shop.example/pods", "keyType": "ED25519", "keyPath": "key"}}
+    pod = api_pod(volumes=[{"name": "identity", "projected": {"sources": [certificate]}}])
+    assert simulated_pod(pod).spec.volumes[0].projected.sources
+    assert not simulated_pod(pod, missing="ignore").spec.volumes[0].projected.sources

@@ -159,7 +159,8 @@ def describe_ignore_missing_setting(pod: Pod) -> str:
 
 
 def _with_optional_references(spec: PodSpec) -> PodSpec:
-    """Returns the spec with all its ConfigMaps, Secrets and ClusterTrustBundles optional."""
+    """Returns the spec with all its ConfigMaps, Secrets and ClusterTrustBundles optional, and without certificates."""
+    spec = replace(spec, volumes=[_without_pod_certificates(volume) for volume in spec.volumes or ()])
     return msgspec.convert(_mark_references_optional(msgspec.to_builtins(spec)), PodSpec)
 
 
