@@ -22,7 +22,6 @@ _RESIDENT = re.compile(rb"^Rss(?:Anon|Shmem):\s+(\d+)", re.MULTILINE)
 _IN_TMPFS = re.compile(rb"^Pss_Shmem:\s+(\d+)", re.MULTILINE)
 _ANONYMOUS = re.compile(rb"^Pss_Anon:\s+(\d+)", re.MULTILINE)
 _GIVEN_BACK = re.compile(rb"^LazyFree:\s+(\d+)", re.MULTILINE)
-_WRITTEN = re.compile(rb"^wchar:\s+(\d+)", re.MULTILINE)
 # The heading of a shared mapping in `smaps`, with one of the kernel's names for shared memory, and its line `Pss`.
 _SHARED = re.compile(
     rb"^\S+ ...s \S+ \S+ \d+ +(?:/dev/zero|/SYSV|/memfd:|\[anon_shmem:).*\n(?:.*\n)*?Pss:\s+(\d+)", re.MULTILINE
@@ -57,15 +56,6 @@ def mapped_bytes(pids: Sequence[int], device: int) -> int:
         return _sum_of(mappings, Path(f"/proc/{pid}/smaps").read_bytes())
 
     return sum(_measure(mapped_kib, pid) for pid in pids) * 1024
-
-
-def written_bytes(pids: Sequence[int]) -> int:
-    """Returns how much processes and their ended children have written anywhere; 0 if the kernel does not count it."""
-    return sum(_measure(_written_bytes, pid) for pid in pids)
-
-
-def _written_bytes(pid: int) -> int:
-    return _sum_of(_WRITTEN, Path(f"/proc/{pid}/io").read_bytes())
 
 
 def _measure(measure: Callable[[int], int], pid: int) -> int:

@@ -1,4 +1,4 @@
-"""A container is only charged for files in memory that it must have written. Its pod has them all."""
+"""A container is only charged for files in memory that it must have written. Its pod has the others."""
 
 from pathlib import Path
 
@@ -73,7 +73,7 @@ def test_killed_container_leaves_its_pod_no_more_than_its_limit_in_all_file_syst
     (shared_memory / "file").write_bytes(bytes(3 * MIB))
     (memory / "file").write_bytes(bytes(6 * MIB))
     files.add(neighbour)
-    files.cap(writer)
+    assert files.pod_bytes(neighbour) == 4 * MIB
     files.remove(writer)
     assert files.pod_bytes(neighbour) == 4 * MIB
 
@@ -94,16 +94,28 @@ def test_container_with_a_volume_at_dev_shm_does_not_write_to_that_of_its_pod(tm
     assert [sum(files.charges(bundle).values()) for bundle in (plain, replaced)] == [MIB, 0]
 
 
-def test_what_a_container_writes_until_it_is_killed_does_not_count_beside_another_writer(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("limit_mib", "expected_mib"), [(4, 0), (8, 6), (0, 6)])
+def test_file_of_an_unknown_writer_counts_for_the_pod_unless_a_lower_limit_may_have_refused_it(
+    tmp_path: Path, limit_mib: int, expected_mib: int
+) -> None:
     memory = create_volumes(tmp_path) / "memory"
     files = MemoryFiles(lambda _: tmp_path / "none")
-    writer, neighbour = container("writer", memory, limit_mib=4), container("neighbour", memory)
-    files.add(writer)
-    files.add(neighbour)
+    first, second = container("first", memory, limit_mib=limit_mib), container("second", memory, limit_mib=8)
+    for bundle in (first, second):
+        bundle.sandbox.linux.resources.memory_limit_in_bytes = 8 * MIB
+        files.add(bundle)
     (memory / "file").write_bytes(bytes(6 * MIB))
-    files.add(later := container("later", memory))
-    assert [files.uncharged_bytes(bundle) // MIB for bundle in (writer, neighbour, later)] == [6, 6, 0]
-    files.cap(writer, has_written_uncharged=True)
-    (memory / "last").write_bytes(bytes(6 * MIB))
-    files.remove(writer)
-    assert (files.pod_bytes(neighbour), files.charges(neighbour), files.uncharged_bytes(neighbour)) == (4 * MIB, {}, 0)
+    assert (files.charges(first), files.charges(second)) == ({}, {})
+    files.remove(first)
+    assert files.pod_bytes(second) == expected_mib * MIB
+
+
+def test_running_container_may_have_written_the_files_that_a_new_runtime_finds(tmp_path: Path) -> None:
+    memory = create_volumes(tmp_path) / "memory"
+    (memory / "file").write_bytes(bytes(6 * MIB))
+    bundle = container("writer", memory, limit_mib=4)
+    old, new = MemoryFiles(lambda _: tmp_path / "none"), MemoryFiles(lambda _: tmp_path / "none")
+    old.add(bundle)
+    old.add(bundle, is_running=True)
+    new.add(bundle, is_running=True)
+    assert (old.pod_bytes(bundle), new.pod_bytes(bundle)) == (6 * MIB, 0)

@@ -188,60 +188,32 @@ def test_files_beyond_the_limit_of_their_writer_do_not_kill_its_neighbour(tmp_pa
     asyncio.run(main())
 
 
-WRITERS = {
-    "write": "head -c 50M /dev/zero >/dev/shm/file; echo; exec sleep 1000",
-    "map": "exec python3 -c \"import mmap, time; file = open('/dev/shm/file', 'w+b'); file.truncate(50 << 20); "
-    'data = mmap.mmap(file.fileno(), 0); data[::4096] = bytes(12800); print(flush=True); time.sleep(1000)"',
-}
-
-
 @needs_user_namespaces
 @pytest.mark.own_node
-@pytest.mark.parametrize("way", WRITERS)
-def test_of_two_containers_that_can_write_a_file_only_its_writer_is_killed(
-    tmp_path: Path, way: str, monkeypatch
+@pytest.mark.parametrize("limit_mib", [24, 0], ids=["own limit", "limit of the pod"])
+def test_busy_container_is_not_killed_for_a_file_that_its_neighbour_may_have_written(
+    tmp_path: Path, limit_mib: int, monkeypatch
 ) -> None:
     monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
     monkeypatch.setattr(memory_limits, "LOOK_EVERY_S", 0.05)
-    idle = "import time; print('holds', flush=True); time.sleep(1000)"
+    busy = "head -c 50M /dev/zero >/dev/null; exec python3 -c 'import time; print(flush=True); time.sleep(1000)'"
+    writer = "fallocate -l 50M /dev/shm/file; echo; exec sleep 1000"
 
     async def main() -> None:
         async with runtime_in_process(tmp_path) as runtime:
             pod = runtime.sandbox_config("web")
             sandbox = await runtime.client.run_sandbox(pod)
-            neighbour = await runtime.launch(sandbox, pod, "m", "python3", "-c", idle, linux=limited(24))
-            await until(lambda: "holds" in runtime.log_text("web"))
-            writer = await runtime.launch(sandbox, pod, "writer", "sh", "-c", WRITERS[way], linux=limited(16))
-            await until(lambda: runtime.log_text("web", "writer"))
+            neighbour = await runtime.launch(sandbox, pod, "m", "sh", "-c", busy, linux=limited(limit_mib))
+            await until(lambda: runtime.log_text("web"))
             await runtime.client.update_sandbox(sandbox, limited(40).resources)
-            assert (await runtime.ended("uid-web", writer)).reason == "OOMKilled"
+            await runtime.launch(sandbox, pod, "writer", "sh", "-c", writer, linux=limited(16))
+            await until(lambda: runtime.log_text("web", "writer"))
             # Its end shows that the containers have been measured.
             other_pod = runtime.sandbox_config("other")
             other = await runtime.client.run_sandbox(other_pod)
             above = await runtime.launch(other, other_pod, "above", "python3", "-c", HOLDER, linux=limited(1))
             await runtime.ended("uid-other", above)
             assert (await runtime.status("uid-web", neighbour)).state == "running"
-
-    asyncio.run(main())
-
-
-@needs_user_namespaces
-@pytest.mark.own_node
-def test_busy_container_is_not_killed_for_the_files_of_one_that_may_fill_the_pod(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
-
-    async def main() -> None:
-        async with runtime_in_process(tmp_path) as runtime:
-            pod = runtime.sandbox_config("web")
-            sandbox = await runtime.client.run_sandbox(pod)
-            script = "head -c 50M /dev/zero >/dev/null; echo written; exec sleep 1000"
-            busy = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(16))
-            script = f'head -c 30M /dev/zero >/dev/shm/file; exec python3 -c "{HOLDER}"'
-            large = await runtime.launch(sandbox, pod, "large", "sh", "-c", script, linux=limited(200))
-            await until(lambda: runtime.log_text("web") and runtime.log_text("web", "large").count("holds") == 4)
-            await runtime.client.update_sandbox(sandbox, limited(80).resources)
-            assert (await runtime.ended("uid-web", large)).reason == "OOMKilled"
-            assert (await runtime.status("uid-web", busy)).state == "running"
 
     asyncio.run(main())
 

@@ -1,15 +1,15 @@
 """Counts the files that pods keep in memory, in /dev/shm and in emptyDirs of medium Memory, for memory_limits.py.
 
 A cgroup charges such a file to the container that has written it, and to its pod for as long as it exists. Without a
-cgroup, only the size of each tmpfs is known. So all of it counts for the pod, and a container is charged for what a
-tmpfs has gained while no other container could write to it. What a container has written beyond its limit, until it
-was killed, counts for nobody: a cgroup would have refused it. Where several containers can write, memory_limits.py
-looks for the writer only when the pod is above its limit.
+cgroup, only the size of each tmpfs is known. So a container is charged for what a tmpfs has gained while no other
+container could write to it, and the writer is never guessed. The pod has all files, except those that a cgroup may have
+refused: it would have killed their writer at its own limit, where the pod's limit could kill a neighbour.
 """
 
 import os
+import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -22,32 +22,26 @@ _EMPTY_DIRS = "volumes/kubernetes.io~empty-dir/*"  # in the kubelet's directory 
 
 @dataclass
 class _Tmpfs:
-    """A file system of a pod. `charges` has the bytes of each container that can write to it, by ID."""
+    """A file system of a pod."""
 
     directory: Path
     device: int
     used_bytes: int = 0
-    charges: dict[str, int] = field(default_factory=dict)
-    uncharged: dict[str, int] = field(default_factory=dict)  # the growth while it was one of several writers
-    caps: dict[str, int] = field(default_factory=dict)  # the highest charges of the containers that are being killed
-    excess_bytes: int = 0  # what has been written beyond them
+    writers: dict[str, EngineContainerSpec] = field(default_factory=dict)  # the containers that can write to it, by ID
+    charges: dict[str, int] = field(default_factory=dict)  # the bytes of each writer
+    ignored_bytes: int = 0  # those that may be beyond the limit of their writer, and count for nobody
 
     def settle(self) -> None:
         """Charges the growth since the last call. Any container may have written the files that are gone."""
         before_bytes, self.used_bytes = self.used_bytes, _used_bytes(self.directory, self.device)
         growth_bytes = self.used_bytes - before_bytes
-        writers = self.caps or self.charges  # A container that is being killed for its files may still be writing.
         if growth_bytes < 0:
             self.charges = {writer: max(0, size + growth_bytes) for writer, size in self.charges.items()}
-            self.uncharged = {writer: max(0, size + growth_bytes) for writer, size in self.uncharged.items()}
-        elif len(writers) == 1:
-            self.charges[next(iter(writers))] += growth_bytes
-        else:
-            self.uncharged |= {writer: self.uncharged.get(writer, 0) + growth_bytes for writer in writers}
-        for writer, cap_bytes in self.caps.items():
-            self.excess_bytes += max(0, self.charges[writer] - cap_bytes)
-            self.charges[writer] = min(self.charges[writer], cap_bytes)
-        self.excess_bytes = min(self.excess_bytes, self.used_bytes)
+            self.ignored_bytes = min(self.ignored_bytes, self.used_bytes)
+        elif len(self.writers) == 1:
+            self.charges[next(iter(self.writers))] += growth_bytes
+        elif any(map(_has_lower_limit_than_pod, self.writers.values())):
+            self.ignored_bytes += growth_bytes
 
 
 class MemoryFiles:
@@ -57,48 +51,43 @@ class MemoryFiles:
         """`shared_memory_of` returns the directory that is /dev/shm in the sandbox with an ID."""
         self._shared_memory_of = shared_memory_of
         self._lock = threading.Lock()
-        self._members: dict[str, set[str]] = {}  # the containers, by sandbox
+        self._members: dict[str, dict[str, EngineContainerSpec]] = {}  # the containers, by sandbox and ID
         self._file_systems: dict[str, dict[int, _Tmpfs]] = {}  # by sandbox and device
 
-    def add(self, bundle: EngineContainerSpec) -> None:
-        """Charges a container for what it writes from now on. A second call changes nothing."""
+    def add(self, bundle: EngineContainerSpec, *, is_running: bool = False) -> None:
+        """Charges a container for what it writes from now on. A second call changes nothing.
+
+        If it `is_running` already, it may have written any of the files that it can reach.
+        """
         shared_memory = self._shared_memory_of(bundle.sandbox_id)
         writable = {_device_of(directory) for directory in _writable_directories(bundle, shared_memory)}
         mounted = [directory for directory in (shared_memory, *_empty_dirs(bundle)) if os.path.ismount(directory)]
         with self._lock:
-            self._members.setdefault(bundle.sandbox_id, set()).add(bundle.id)
+            self._members.setdefault(bundle.sandbox_id, {})[bundle.id] = bundle
             file_systems = self._file_systems.setdefault(bundle.sandbox_id, {})
             for directory in mounted:
                 device = _device_of(directory)
                 tmpfs = file_systems.setdefault(device, _Tmpfs(directory, device))
                 tmpfs.settle()
-                if device in writable:
-                    tmpfs.charges.setdefault(bundle.id, 0)
+                if device not in writable:
+                    continue
+                if is_running and bundle.id not in tmpfs.writers and _has_lower_limit_than_pod(bundle):
+                    tmpfs.ignored_bytes = tmpfs.used_bytes
+                tmpfs.writers[bundle.id] = bundle
+                tmpfs.charges.setdefault(bundle.id, 0)
 
     def remove(self, bundle: EngineContainerSpec) -> None:
         """Forgets a container that has ended. Its files then count only for its pod."""
         with self._lock:
-            for tmpfs in self._settled(bundle):
+            for tmpfs, size_bytes in _beyond_limit(bundle, self._settled(bundle)):
+                tmpfs.ignored_bytes += size_bytes
+                tmpfs.writers.pop(bundle.id, None)
                 tmpfs.charges.pop(bundle.id, None)
-                tmpfs.uncharged.pop(bundle.id, None)
-                tmpfs.caps.pop(bundle.id, None)
-            members = self._members.get(bundle.sandbox_id, set())
-            members.discard(bundle.id)
+            members = self._members.get(bundle.sandbox_id, {})
+            members.pop(bundle.id, None)
             if not members:
                 self._members.pop(bundle.sandbox_id, None)
                 self._file_systems.pop(bundle.sandbox_id, None)
-
-    def cap(self, bundle: EngineContainerSpec, *, has_written_uncharged: bool = False) -> None:
-        """Counts no more than its limit for a container that is about to be killed."""
-        room_bytes = bundle.config.linux.resources.memory_limit_in_bytes
-        with self._lock:
-            for tmpfs in self._settled(bundle):
-                if has_written_uncharged and (size := tmpfs.uncharged.get(bundle.id)):
-                    tmpfs.charges[bundle.id] += size
-                    tmpfs.uncharged.clear()
-                if bundle.id in tmpfs.charges:
-                    tmpfs.caps[bundle.id] = min(tmpfs.charges[bundle.id], room_bytes)
-                    room_bytes -= tmpfs.caps[bundle.id]
 
     def charges(self, bundle: EngineContainerSpec) -> dict[int, int]:
         """Returns the bytes that a container has written, by the devices on which it has any."""
@@ -114,21 +103,34 @@ class MemoryFiles:
                 if (size := sum(tmpfs.charges.values()) - tmpfs.charges.get(bundle.id, 0))
             }
 
-    def uncharged_bytes(self, bundle: EngineContainerSpec) -> int:
-        """Returns the size of the files that either this container or another one has written."""
-        with self._lock:
-            return sum(tmpfs.uncharged.get(bundle.id, 0) for tmpfs in self._settled(bundle))
-
     def pod_bytes(self, bundle: EngineContainerSpec) -> int:
         """Returns the size of the files in memory that count for a container's pod."""
         with self._lock:
-            return sum(tmpfs.used_bytes - tmpfs.excess_bytes for tmpfs in self._settled(bundle))
+            file_systems = self._settled(bundle)
+            total_bytes = sum(tmpfs.used_bytes - tmpfs.ignored_bytes for tmpfs in file_systems)
+            for member in self._members.get(bundle.sandbox_id, {}).values():
+                total_bytes -= sum(size_bytes for _, size_bytes in _beyond_limit(member, file_systems))
+            return max(0, total_bytes)
 
     def _settled(self, bundle: EngineContainerSpec) -> list[_Tmpfs]:
         file_systems = list(self._file_systems.get(bundle.sandbox_id, {}).values())
         for tmpfs in file_systems:
             tmpfs.settle()
         return file_systems
+
+
+def _has_lower_limit_than_pod(bundle: EngineContainerSpec) -> bool:
+    own_bytes, pod_bytes = (config.linux.resources.memory_limit_in_bytes for config in (bundle.config, bundle.sandbox))
+    return 0 < own_bytes < (pod_bytes or sys.maxsize)
+
+
+def _beyond_limit(bundle: EngineContainerSpec, file_systems: Iterable[_Tmpfs]) -> Iterator[tuple[_Tmpfs, int]]:
+    """Yields each file system, with the part of a container's charge for which its limit has no room."""
+    room_bytes = bundle.config.linux.resources.memory_limit_in_bytes or sys.maxsize
+    for tmpfs in file_systems:
+        charge_bytes = tmpfs.charges.get(bundle.id, 0)
+        yield tmpfs, max(0, charge_bytes - room_bytes)
+        room_bytes = max(0, room_bytes - charge_bytes)
 
 
 def _writable_directories(bundle: EngineContainerSpec, shared_memory: Path) -> list[Path]:

@@ -16,7 +16,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.engines.engine import ContainerExit, ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits import shown_limits
 from minik8s.node.runtime.engines.limits.memory_files import MemoryFiles
-from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes, written_bytes
+from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 log = get_logger(__name__)
@@ -49,7 +49,7 @@ class MemoryLimitWatcher:
 
     def watch(self, bundle: EngineContainerSpec) -> None:
         """Begins to watch a running container. Its limit may change. Call it in the event loop."""
-        self._files.add(bundle)
+        self._files.add(bundle, is_running=True)
         self._containers[bundle.id] = bundle
         self._loop = asyncio.get_running_loop()
         if _is_limited(bundle):
@@ -99,7 +99,12 @@ class MemoryLimitWatcher:
 
     def _look(self, containers: Sequence[EngineContainerSpec], *, shows_usage: bool) -> None:
         pids = self._list_pids(containers)
-        self._kill_those_above_limit(containers, pids)
+        pods = defaultdict(list)
+        for bundle in containers:
+            pods[bundle.sandbox_id].append(bundle)
+        for members in pods.values():
+            for bundle in self._choose_victims(members, {bundle.id: pids.get(bundle.id, ()) for bundle in members}):
+                self._kill_for_memory(bundle)
         for bundle in containers if shows_usage else ():
             shown_limits.show_memory(bundle, self._used_bytes(bundle, pids.get(bundle.id, ())))
 
@@ -114,37 +119,21 @@ class MemoryLimitWatcher:
             used_bytes -= min(mapped_bytes(pids, device), own.get(device, 0) + others.get(device, 0))
         return max(0, used_bytes)
 
-    def _kill_those_above_limit(
-        self, containers: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]
-    ) -> None:
-        pods = defaultdict(list)  # only with the containers that stay
-        for bundle in containers:
-            file_bytes = sum(self._files.charges(bundle).values())
-            if _exceeds(pids.get(bundle.id, ()), file_bytes, bundle.config.linux.resources):
-                self._files.cap(bundle)
-                self._kill_for_memory(bundle)
-            else:
-                pods[bundle.sandbox_id].append(bundle)
-        for members in pods.values():
-            pod_pids = [pid for bundle in members for pid in pids.get(bundle.id, ())]
-            if _exceeds(pod_pids, self._files.pod_bytes(members[0]), members[0].sandbox.linux.resources):
-                self._kill_one_of_pod(members, {bundle.id: pids.get(bundle.id, ()) for bundle in members})
-
-    def _kill_one_of_pod(self, members: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]) -> None:
-        """Kills the container that a cgroup would have stopped at its own limit, or else the largest."""
-        # The kernel also chooses by the memory of the processes.
-        largest_first = sorted(members, key=lambda bundle: proportional_bytes(pids[bundle.id]), reverse=True)
-        for bundle in largest_first if _limits_fit_into_pod(members) else ():
-            if self._may_have_written_beyond_limit(bundle, pids[bundle.id]):
-                self._files.cap(bundle, has_written_uncharged=True)
-                self._kill_for_memory(bundle)
-                return
-        self._kill_for_memory(largest_first[0])
-
-    def _may_have_written_beyond_limit(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> bool:
-        uncharged_bytes = self._files.uncharged_bytes(bundle)
-        used_bytes = self._used_bytes(bundle, pids) + min(uncharged_bytes, written_bytes(pids))
-        return uncharged_bytes > 0 and used_bytes > bundle.config.linux.resources.memory_limit_in_bytes
+    def _choose_victims(
+        self, members: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]
+    ) -> list[EngineContainerSpec]:
+        """Returns the containers of a pod that are above their limits, or else the largest if the pod is above its."""
+        # The pod comes first, so that a container which grows in between is found above its own limit.
+        pod_pids = list(itertools.chain.from_iterable(pids.values()))
+        is_pod_above = _exceeds(pod_pids, self._files.pod_bytes(members[0]), members[0].sandbox.linux.resources)
+        victims = [
+            bundle
+            for bundle in members
+            if _exceeds(pids[bundle.id], sum(self._files.charges(bundle).values()), bundle.config.linux.resources)
+        ]
+        if is_pod_above and not victims:  # The kernel also chooses by the memory of the processes.
+            return [max(members, key=lambda bundle: proportional_bytes(pids[bundle.id]))]
+        return victims
 
     def _kill_for_memory(self, bundle: EngineContainerSpec) -> None:
         with suppress(OSError):  # The limit also holds on a full disk.
@@ -155,12 +144,6 @@ class MemoryLimitWatcher:
 def _exceeds(pids: Sequence[int], file_bytes: int, resources: LinuxContainerResources) -> bool:
     limit_bytes = resources.memory_limit_in_bytes
     return bool(pids) and limit_bytes > 0 and is_above_limit(pids, limit_bytes - file_bytes)
-
-
-def _limits_fit_into_pod(members: Sequence[EngineContainerSpec]) -> bool:
-    """Returns whether the containers of a pod cannot exceed its limit while each keeps its own."""
-    limits = [bundle.config.linux.resources.memory_limit_in_bytes for bundle in members]
-    return all(limits) and sum(limits) <= members[0].sandbox.linux.resources.memory_limit_in_bytes
 
 
 def _is_limited(bundle: EngineContainerSpec) -> bool:
