@@ -15,6 +15,7 @@ from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.linux import mount_propagation
+from minik8s.kit.linux.file_systems import is_in_memory
 from minik8s.kit.machine.cgroups import can_limit_swap
 from minik8s.node.kubelet.devices import device_plugins
 from minik8s.node.kubelet.devices import dra_drivers as dra
@@ -185,6 +186,7 @@ class HostSubsystems:
                 cpu_milli=cpu_milli,
                 parents=config.cgroup_parents,
                 pod_max_pids=config.pod_max_pids,
+                limits_memory=not is_in_memory(config.root),
             )
         node_files_directory = config.root / host_path_records.DIRECTORY / "files"
         if config.local_volumes:  # There they are part of backups.

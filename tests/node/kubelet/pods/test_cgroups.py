@@ -86,6 +86,13 @@ def test_cgroup_v2_setup_enables_controllers_in_parents_and_writes_the_pod_limit
         assert (above / "cgroup.subtree_control").read_text() == "+cpu +memory +pids"
 
 
+def test_pod_whose_volumes_are_in_memory_keeps_only_its_other_limits(tmp_path):
+    (tmp_path / "cgroup.controllers").write_text("cpu memory")
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path, limits_memory=False).set_up(pod_with_resources(GUARANTEED))
+    group = tmp_path / "kubepods/podu1"
+    assert [(group / name).read_text() for name in ("cpu.max", "memory.max")] == ["150000 100000", "max"]
+
+
 @pytest.mark.parametrize(
     ("resources", "is_unified", "expected"),
     [

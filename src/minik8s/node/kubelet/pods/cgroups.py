@@ -99,6 +99,7 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
     cpu_milli: int = 1000
     parents: tuple[str, ...] = ()
     pod_max_pids: int = -1  # Only a positive number is a limit.
+    limits_memory: bool = True  # If the volumes of pods are in a tmpfs, a cgroup would count all their files.
 
     def cgroup_parent(self, pod: Pod) -> str:
         """Returns the cgroup in which the runtime has to place the pod's containers."""
@@ -106,7 +107,11 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
 
     def set_up(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates or updates a pod's cgroup, by default with the limits of the pod. Raises OSError."""
-        self._write_limits(pod_cgroup_names(pod), limits or pod_cgroup_resources(pod), self.pod_max_pids)
+        resources = LinuxContainerResources()
+        resources.CopyFrom(limits or pod_cgroup_resources(pod))
+        if not self.limits_memory:
+            resources.memory_limit_in_bytes = 0
+        self._write_limits(pod_cgroup_names(pod), resources, self.pod_max_pids)
         self._update_qos_weights()
 
     def remove(self, pod: Pod) -> None:

@@ -218,6 +218,28 @@ def test_busy_container_is_not_killed_for_a_file_that_its_neighbour_may_have_wri
     asyncio.run(main())
 
 
+@needs_user_namespaces
+@pytest.mark.own_node
+def test_ordinary_files_are_not_memory_if_the_runtime_keeps_them_in_a_tmpfs(tmp_path: Path) -> None:
+    (tmp_path / "root").mkdir()
+    kernel.mount("tmpfs", tmp_path / "root", "tmpfs")
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            pod = runtime.sandbox_config("web")
+            sandbox = await runtime.client.run_sandbox(pod)
+            script = "head -c 60M /dev/zero >/file"
+            writer = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=limited(40))
+            assert (await runtime.ended("uid-web", writer)).exit_code == 0
+            above = await runtime.launch(sandbox, pod, "above", "python3", "-c", HOLDER, linux=limited(40))
+            assert (await runtime.ended("uid-web", above)).reason == "OOMKilled"
+
+    try:
+        asyncio.run(main())
+    finally:
+        kernel.unmount(tmp_path / "root")
+
+
 @contextmanager
 def running(script: str) -> Iterator[int]:
     """Yields the PID of a Python program, which calls `ready` when it has its memory."""

@@ -3,6 +3,8 @@
 The runtime can create cgroups as root, and below one that systemd has delegated. start.py moves the container's
 programs there. The file `cgroup` in the container's directory names it, as the next runtime may find the machine
 changed.
+
+If that directory is in a tmpfs, memory is left to memory_limits.py: a cgroup would count all files of the container.
 """
 
 import os
@@ -12,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_systems import is_in_memory
 from minik8s.kit.machine.cgroup_files import controller_of, enable_controllers, limit_files
 from minik8s.kit.machine.cgroups import read_cgroup_facts
 from minik8s.kit.rootless.cgroup_delegation import ROOT
@@ -30,7 +33,7 @@ class ContainerCgroup(msgspec.Struct, frozen=True):
     """The cgroup of one container. It is empty if the container has none."""
 
     directories: CgroupDirectories = {}
-    controllers: Collection[str] = ()
+    controllers: Collection[str] = ()  # those that enforce its limits
 
 
 def create(bundle: EngineContainerSpec) -> ContainerCgroup:
@@ -41,11 +44,11 @@ def create(bundle: EngineContainerSpec) -> ContainerCgroup:
     (bundle.home / _RECORD).write_text(path)
     if path.startswith(f"{CGROUP_PARENT}/"):
         cgroup.create_weighted_cgroup(CGROUP_PARENT, os.cpu_count() or 1)
-    group = _cgroup_at(path)
+    group = _cgroup_at(path, bundle)
     for directory in group.directories.values():
         directory.mkdir(parents=True, exist_ok=True)
     if UNIFIED in group.directories:
-        enable_controllers(ROOT, group.directories[UNIFIED], group.controllers)
+        enable_controllers(ROOT, group.directories[UNIFIED], read_cgroup_facts().limited)
     _write_limits(group, bundle.config.linux.resources)
     return group
 
@@ -53,7 +56,7 @@ def create(bundle: EngineContainerSpec) -> ContainerCgroup:
 def update(bundle: EngineContainerSpec, changes: LinuxContainerResources) -> None:
     """Changes the limits in the container's cgroup, if it has one. Raises CriCallError."""
     if path := _recorded_path(bundle):
-        _write_limits(_cgroup_at(path), changed_resources(bundle, changes))
+        _write_limits(_cgroup_at(path, bundle), changed_resources(bundle, changes))
 
 
 def changed_resources(bundle: EngineContainerSpec, changes: LinuxContainerResources) -> LinuxContainerResources:
@@ -103,15 +106,20 @@ def _recorded_path(bundle: EngineContainerSpec) -> str:
 
 def _memory_cgroup(bundle: EngineContainerSpec) -> str:
     path = _recorded_path(bundle)
-    return path if path and "memory" in _cgroup_at(path).controllers else ""
+    return path if path and "memory" in _cgroup_at(path, bundle).controllers else ""
 
 
-def _cgroup_at(path: str) -> ContainerCgroup:
+def _cgroup_at(path: str, bundle: EngineContainerSpec) -> ContainerCgroup:
     machine = read_cgroup_facts()
     if machine.is_unified:
-        return ContainerCgroup({UNIFIED: ROOT / path.strip("/")}, machine.limited)
-    controllers = [name for name in (*machine.limited, "cpuacct") if os.access(ROOT / name, os.W_OK)]
-    return ContainerCgroup({name: ROOT / name / path.strip("/") for name in controllers}, controllers)
+        controllers = machine.limited
+        directories = {UNIFIED: ROOT / path.strip("/")}
+    else:
+        controllers = [name for name in (*machine.limited, "cpuacct") if os.access(ROOT / name, os.W_OK)]
+        directories = {name: ROOT / name / path.strip("/") for name in controllers}
+    if is_in_memory(bundle.home):
+        controllers = [name for name in controllers if name != "memory"]
+    return ContainerCgroup(directories, controllers)
 
 
 def _write_limits(group: ContainerCgroup, resources: LinuxContainerResources) -> None:
@@ -122,6 +130,8 @@ def _write_limits(group: ContainerCgroup, resources: LinuxContainerResources) ->
     else:  # As with runc, a container does not swap. The limit with swap must never be the lower one.
         steps = [(_MEMORY_AND_SWAP, "-1"), *texts.items(), (_MEMORY_AND_SWAP, texts["memory.limit_in_bytes"])]
     for name, text in steps:
+        if controller_of(name) == "memory" and "memory" not in group.controllers:
+            continue
         directory = group.directories.get(UNIFIED if is_unified else controller_of(name))
         if directory is None or not (directory / name).exists():  # Its controller is missing, or swap is not counted.
             continue

@@ -26,6 +26,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.linux.privileges import is_in_user_namespace, is_namespace_root
 from minik8s.kit.linux.search_paths import TOOL_PATH
 from minik8s.kit.linux.tree_usage import MeasuredTree
+from minik8s.kit.linux.file_systems import is_in_memory
 from minik8s.kit.machine.cgroups import describe_limits_without_cgroups, read_cgroup_facts
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
@@ -103,7 +104,7 @@ class OciEngine:
             for name, handler_program in options.runtime_handlers.items()
         }
         self.handlers: Sequence[str] = tuple(dict.fromkeys(("runc", *self._handlers)))
-        self._host = _detect_host_features()
+        self._host = _detect_host_features(state.root)
         self.warnings = self._cgroup_warnings()
         self._sandboxes = NetworkedSandboxes(state, options)
         images = options.image_dir or state.root / "images"
@@ -391,7 +392,7 @@ async def _wait_until_started(home: Path, program: ShimmedProgram) -> None:
         raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
 
 
-def _detect_host_features() -> HostFeatures:
+def _detect_host_features(root: Path) -> HostFeatures:
     lines = (line.split() for line in Path("/proc/self/status").read_text().splitlines())
     status = {words[0]: words[1] for words in lines if len(words) > 1}  # A line is like "CapPrm: 000001ffffffffff".
     permitted_mask = int(status["CapPrm:"], 16)
@@ -402,11 +403,12 @@ def _detect_host_features() -> HostFeatures:
     can_decrease_score = "CAP_SYS_RESOURCE" in available and not is_in_user_namespace()
     id_count = min(kernel.mapped_id_count("uid"), kernel.mapped_id_count("gid"))
     score_min = _OOM_SCORE_ADJ_MIN if can_decrease_score else own_score
+    unsuitable = {"memory"} if is_in_memory(root) else set()  # It would count all files of a container.
     return HostFeatures(
         machine=os.uname().machine,
         capabilities=available,
         oom_score_adj_min=score_min,
         ids=id_count,
-        missing=cgroup.missing_controllers(),
+        missing=cgroup.missing_controllers() | unsuitable,
         has_unified_cgroups=cgroup.is_unified(),
     )
