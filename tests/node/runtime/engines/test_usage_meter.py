@@ -84,7 +84,7 @@ def test_time_of_an_ended_child_counts_once_before_and_after_its_parent_waits(tm
 
     start_s, ended_s, waited_s = asyncio.run(main())
     assert ended_s - start_s > 0.4
-    assert waited_s - ended_s < 0.4
+    assert 0 <= waited_s - ended_s < 0.4
 
 
 @needs_user_namespaces
