@@ -124,8 +124,6 @@ class ProcessEngine:
         return self._images.prepare_container(bundle, is_any=is_any)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
-        # After a failed preparation, the files do not tell which one has begun.
-        self._confined.discard_container(bundle)
         self._images.discard_container(bundle)
         container_cgroups.remove(bundle)
 
@@ -161,17 +159,14 @@ class ProcessEngine:
     def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         container_cgroups.update(bundle, resources)
         shown_limits.show_limits(bundle, resources)
-        if resources.memory_limit_in_bytes:
-            self._memory_limits.notice_new_limit()
+        self._memory_limits.notice_new_limit()
 
     def notice_pod_limits(self) -> None:
         self._memory_limits.notice_new_limit()
 
     def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = container_cgroups.usages(containers)
-        in_namespaces, others = _by_isolation([bundle for bundle in containers if bundle.id not in usages])
-        measured = self._memory_limits.with_files(in_namespaces, self._images.usage(in_namespaces))
-        usages = {**usages, **measured, **self._confined.usage(others)}
+        usages = {**usages, **self._memory_limits.usages([bundle for bundle in containers if bundle.id not in usages])}
         shown_limits.show_usages(containers, usages)  # A cgroup for memory may lack the controller for CPU.
         return usages
 

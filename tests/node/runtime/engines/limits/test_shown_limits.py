@@ -2,12 +2,14 @@
 
 import asyncio
 import os
+import re
 import shutil
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from minik8s.kit.linux import kernel
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits import shown_limits
 from minik8s.node.runtime.engines.limits.container_cgroups import ContainerCgroup
@@ -78,6 +80,32 @@ def test_program_reads_its_current_limits_and_a_usage_that_counts_shared_pages_o
     async def main() -> None:
         async with runtime_in_process(tmp_path) as runtime:
             await check_limits_and_usage(runtime)
+
+    asyncio.run(main())
+
+
+@needs_user_namespaces
+@pytest.mark.own_node
+def test_cpu_time_and_periods_grow_while_nobody_asks_for_metrics(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(kernel, "may_create_cgroups", lambda: False)
+    script = "cat /sys/fs/cgroup/cpu.stat /sys/fs/cgroup/cpu/cpu.stat 2>/dev/null"
+
+    async def main() -> None:
+        async with runtime_in_process(tmp_path) as runtime:
+            program = "import time\nwhile time.process_time() < 0.1: pass\ntime.sleep(1000)"
+            container = await launch(runtime, "python3", "-c", program, cpu_quota=50_000)
+
+            async def read_counters() -> dict[bytes, int]:
+                _, output = await runtime.client.exec_sync(container, ["sh", "-c", script], 60)
+                return {name: int(number) for name, number in re.findall(rb"(\w+) (\d+)\n", output)}
+
+            first = await until(read_counters)
+
+            async def have_grown() -> bool:
+                counters = await read_counters()
+                return counters.get(b"nr_periods", 0) > first[b"nr_periods"] and counters[b"usage_usec"] > 0
+
+            await until(have_grown)
 
     asyncio.run(main())
 

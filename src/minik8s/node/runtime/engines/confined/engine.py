@@ -1,4 +1,4 @@
-"""Starts, ends and measures the containers of the engine `process` (process.py) on a node without user namespaces.
+"""Starts and ends the containers of the engine `process` (process.py) on a node without user namespaces.
 
 They are programs in the machine's network, with a session of their own.
 """
@@ -15,7 +15,6 @@ from minik8s.node.runtime.engines.confined.limits import Confinement
 from minik8s.node.runtime.engines.container_processes import MARK, ContainerProcess, list_container_processes
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
-    ContainerResourceUsage,
     EngineContainerSpec,
     PreparedContainer,
 )
@@ -26,7 +25,6 @@ from minik8s.node.runtime.engines.oci.spec import command_line
 from minik8s.node.runtime.engines.oci.system_programs import SystemPrograms
 from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.engines.writable_layer import files_changed_after
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.system_image import SYSTEM_IMAGE_ID
@@ -37,16 +35,12 @@ class ConfinedEngine:
 
     def __init__(self, programs: SystemPrograms) -> None:
         self._programs = programs
-        self._meter = UsageMeter()
 
     def prepare_container(self, bundle: EngineContainerSpec, confinement: Confinement) -> PreparedContainer:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         bundles.write_bundle(bundle, self._programs, confinement)
         unenforced = unenforced_security.requested_among(bundle, unenforced_security.BY_OCI)
         return PreparedContainer(SYSTEM_IMAGE_ID, unenforced=unenforced)
-
-    def discard_container(self, bundle: EngineContainerSpec) -> None:
-        self._meter.forget(bundle.id)
 
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         command = command_line(bundle.config, self._programs.image_config())
@@ -79,9 +73,6 @@ class ConfinedEngine:
         for container_id, process in _processes(containers):
             pids.setdefault(container_id, []).append(process.pid)
         return pids
-
-    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        return self._meter.measure(self.list_pids(containers))
 
     def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
         return files_changed_after(bundle.home / "pid", bundle.home / "rootfs")

@@ -1,6 +1,6 @@
 """Enforces the memory limits of containers and pods without a cgroup, by polling. A peak between two looks is missed.
 
-memory_usage.py and memory_files.py say what counts.
+memory_usage.py and memory_files.py say what counts. The same polling keeps the usage current that programs read.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from minik8s.node.runtime.engines.engine import ContainerExit, ContainerResource
 from minik8s.node.runtime.engines.limits import shown_limits
 from minik8s.node.runtime.engines.limits.memory_files import MemoryFiles
 from minik8s.node.runtime.engines.memory_usage import is_above_limit, mapped_bytes, proportional_bytes
+from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
 log = get_logger(__name__)
@@ -39,6 +40,7 @@ class MemoryLimitWatcher:
         self._list_pids = list_pids
         self._kill = kill
         self._files = MemoryFiles(shared_memory_of)
+        self._meter = UsageMeter()
         self._containers: dict[str, EngineContainerSpec] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[None] | None = None
@@ -64,20 +66,12 @@ class MemoryLimitWatcher:
         """Stops watching an ended container. Returns its end, with the reason OOMKilled if that is why it ended."""
         self._containers.pop(bundle.id, None)
         self._files.remove(bundle)
+        self._meter.forget(bundle.id)
         return replace(end, reason="OOMKilled") if end and (bundle.home / _MARK).exists() else end
 
-    def with_files(
-        self, containers: Sequence[EngineContainerSpec], usages: Mapping[str, ContainerResourceUsage]
-    ) -> dict[str, ContainerResourceUsage]:
-        """Returns the usages of containers, by ID, with the files in memory of those that are watched. Blocks."""
-        with_files = [bundle for bundle in containers if bundle.id in usages and self._files.pod_bytes(bundle)]
-        pids = self._list_pids(with_files)
-        totals = dict(usages)
-        for bundle in with_files:
-            usage = usages[bundle.id]
-            used_bytes = self._add_files(usage.memory_bytes, bundle, pids.get(bundle.id, ()))
-            totals[bundle.id] = replace(usage, memory_bytes=used_bytes, working_set_bytes=used_bytes)
-        return totals
+    def usages(self, containers: Sequence[EngineContainerSpec]) -> dict[str, ContainerResourceUsage]:
+        """Returns the usages of running containers, by ID, with their files in memory. Blocks."""
+        return self._measure(containers, self._list_pids(containers))
 
     def close(self) -> None:
         """Stops polling."""
@@ -105,11 +99,18 @@ class MemoryLimitWatcher:
         for members in pods.values():
             for bundle in self._choose_victims(members, {bundle.id: pids.get(bundle.id, ()) for bundle in members}):
                 self._kill_for_memory(bundle)
-        for bundle in containers if shows_usage else ():
-            shown_limits.show_memory(bundle, self._used_bytes(bundle, pids.get(bundle.id, ())))
+        if shows_usage and (showing := list(filter(shown_limits.has_plain_files, containers))):
+            shown_limits.show_usages(showing, self._measure(showing, pids))
 
-    def _used_bytes(self, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
-        return self._add_files(proportional_bytes(pids), bundle, pids)
+    def _measure(
+        self, containers: Sequence[EngineContainerSpec], pids: Mapping[str, Sequence[int]]
+    ) -> dict[str, ContainerResourceUsage]:
+        usages = self._meter.measure({bundle.id: pids.get(bundle.id, ()) for bundle in containers})
+        for bundle in containers:
+            if usage := usages.get(bundle.id):
+                used_bytes = self._add_files(usage.memory_bytes, bundle, pids.get(bundle.id, ()))
+                usages[bundle.id] = replace(usage, memory_bytes=used_bytes, working_set_bytes=used_bytes)
+        return usages
 
     def _add_files(self, process_bytes: int, bundle: EngineContainerSpec, pids: Sequence[int]) -> int:
         """Counts a file for the container that has written it, in place of those that map it."""
@@ -147,4 +148,6 @@ def _exceeds(pids: Sequence[int], file_bytes: int, resources: LinuxContainerReso
 
 
 def _is_limited(bundle: EngineContainerSpec) -> bool:
-    return any(config.linux.resources.memory_limit_in_bytes for config in (bundle.config, bundle.sandbox))
+    if any(config.linux.resources.memory_limit_in_bytes for config in (bundle.config, bundle.sandbox)):
+        return True
+    return bundle.config.linux.resources.cpu_quota > 0 and shown_limits.has_plain_files(bundle)

@@ -12,8 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.api.documents import Document
-from minik8s.kit.machine.cgroup_files import controller_of, limit_files
+from minik8s.kit.machine.cgroup_files import CPU_PERIOD_US, controller_of, limit_files
 from minik8s.kit.rootless.cgroup_delegation import ROOT
+from minik8s.kit.time.clock import seconds_since_boot
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage, EngineContainerSpec
 from minik8s.node.runtime.engines.limits.container_cgroups import ContainerCgroup, changed_resources
 from minik8s.node.runtime.engines.limits.own_cgroups import UNIFIED, read_own_cgroups
@@ -38,7 +39,8 @@ def prepare(bundle: EngineContainerSpec, cgroup: ContainerCgroup) -> list[Docume
     is_unified = not directories or UNIFIED in directories
     resources = bundle.config.linux.resources
     texts = _limit_texts(resources, is_unified=is_unified)
-    texts |= _memory_texts(resources, _PAGE_BYTES, is_unified=is_unified) | _cpu_texts(0, is_unified=is_unified)
+    texts |= _memory_texts(resources, _PAGE_BYTES, is_unified=is_unified)
+    texts |= _cpu_texts(resources, 0, is_unified=is_unified)
     texts = {name: text for name, text in texts.items() if controller_of(name) not in cgroup.controllers}
     if texts and is_unified:
         texts["cgroup.controllers"] = "cpuset cpu memory pids"
@@ -63,19 +65,19 @@ def show_limits(bundle: EngineContainerSpec, changes: LinuxContainerResources) -
         _rewrite(bundle, _limit_texts(resources, is_unified=is_unified))
 
 
-def show_memory(bundle: EngineContainerSpec, used_bytes: int) -> None:
-    """Shows how much memory a running container uses."""
-    for is_unified in (True, False):
-        _rewrite(bundle, _memory_texts(bundle.config.linux.resources, used_bytes, is_unified=is_unified))
+def has_plain_files(bundle: EngineContainerSpec) -> bool:
+    """Returns whether `prepare` has been called for a container."""
+    return (bundle.home / _DIRECTORY).exists()
 
 
 def show_usages(containers: Iterable[EngineContainerSpec], usages: Mapping[str, ContainerResourceUsage]) -> None:
     """Shows how much memory and CPU time running containers use. `usages` are by their IDs."""
     for bundle in containers:
         if usage := usages.get(bundle.id):
-            show_memory(bundle, usage.memory_bytes)
+            resources = bundle.config.linux.resources
             for is_unified in (True, False):
-                _rewrite(bundle, _cpu_texts(usage.cpu_ns, is_unified=is_unified))
+                _rewrite(bundle, _memory_texts(resources, usage.memory_bytes, is_unified=is_unified))
+            _rewrite(bundle, _cpu_texts(resources, usage.cpu_ns, is_unified=False))  # They include those of version 2.
 
 
 def _limit_texts(resources: LinuxContainerResources, *, is_unified: bool) -> dict[str, str]:
@@ -100,10 +102,11 @@ def _memory_texts(resources: LinuxContainerResources, used_bytes: int, *, is_uni
     return dict.fromkeys(names, str(used_bytes)) | {"memory.stat": stat}
 
 
-def _cpu_texts(used_ns: int, *, is_unified: bool) -> dict[str, str]:
-    if is_unified:
-        return {"cpu.stat": f"usage_usec {used_ns // 1000}\nnr_periods 0\nnr_throttled 0\nthrottled_usec 0"}
-    return {"cpuacct.usage": str(used_ns)}
+def _cpu_texts(resources: LinuxContainerResources, used_ns: int, *, is_unified: bool) -> dict[str, str]:
+    """With a CPU limit, Java takes its load from the growth of the usage and of the periods."""
+    periods = int(seconds_since_boot() * 10**6) // (resources.cpu_period or CPU_PERIOD_US)
+    stat = f"usage_usec {used_ns // 1000}\nnr_periods {periods}\nnr_throttled 0\nthrottled_usec 0\nthrottled_time 0"
+    return {"cpu.stat": stat} if is_unified else {"cpu.stat": stat, "cpuacct.usage": str(used_ns)}
 
 
 def _rewrite(bundle: EngineContainerSpec, texts: Mapping[str, str]) -> None:

@@ -23,10 +23,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.kit.linux import kernel
+from minik8s.kit.linux.file_systems import is_in_memory
 from minik8s.kit.linux.privileges import is_in_user_namespace, is_namespace_root
 from minik8s.kit.linux.search_paths import TOOL_PATH
 from minik8s.kit.linux.tree_usage import MeasuredTree
-from minik8s.kit.linux.file_systems import is_in_memory
 from minik8s.kit.machine.cgroups import describe_limits_without_cgroups, read_cgroup_facts
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import get_logger
@@ -63,7 +63,6 @@ from minik8s.node.runtime.engines.oci.sandboxes import NetworkedSandboxes
 from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.process_records import read_process_identity
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.errors import CriCallError, failed_precondition
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
@@ -112,7 +111,6 @@ class OciEngine:
         self._images = ImageServiceWithSystemImage(self._store, clock, options.registry_network)
         self.warnings |= overlay.node_warnings(state.root)
         self._exec_count = 0
-        self._meter = UsageMeter()
         self._memory_limits = MemoryLimitWatcher(_list_pids, self.kill, partial(shared_memory_directory, state))
         self._measures_memory = not self._has_cgroups or "memory" in self._host.missing
 
@@ -212,7 +210,6 @@ class OciEngine:
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self.collect_exit(bundle)
-        self._meter.forget(bundle.id)
         container_cgroups.remove(bundle)
         self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
@@ -293,14 +290,14 @@ class OciEngine:
 
     def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = {}
-        without_cgroup = {}
+        without_cgroup = []
         for bundle in bundles:
             if "memory" not in self._host.missing and (path := cgroup_path(bundle.home)):
                 if usage := cgroup.usage(path):
                     usages[bundle.id] = usage
-            elif init_pid := _init_pid(bundle.home):
-                without_cgroup[bundle.id] = init_pid
-        usages |= self._memory_limits.with_files(bundles, self._meter.measure(processes.list_pids(without_cgroup)))
+            else:
+                without_cgroup.append(bundle)
+        usages |= self._memory_limits.usages(without_cgroup)
         shown_limits.show_usages(bundles, usages)
         return usages
 

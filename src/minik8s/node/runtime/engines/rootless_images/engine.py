@@ -23,7 +23,6 @@ from minik8s.node.runtime.engines import recursive_readonly, shim, uncancellable
 from minik8s.node.runtime.engines.container_processes import MARK, has_mark
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
-    ContainerResourceUsage,
     EngineContainerSpec,
     PreparedContainer,
     ProgramStartError,
@@ -37,7 +36,6 @@ from minik8s.node.runtime.engines.process_records import ProcessIdentity, read_p
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import shared_processes, single_id, start
 from minik8s.node.runtime.engines.stop_signals import send_stop_signal
-from minik8s.node.runtime.engines.usage_meter import UsageMeter
 from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
@@ -52,7 +50,7 @@ _START = (*BARE_PYTHON, "-Bc", _IMPORT_START, str(Path(start.__file__).parent))
 
 
 class RootlessImageEngine:
-    """Starts, ends and measures containers from images. Its methods are those of `Engine`."""
+    """Starts and ends containers from images. Its methods are those of `Engine`."""
 
     def __init__(
         self, state: RuntimeStateStore, store: ImageStore, programs: SystemPrograms, *, ignores_file_permissions: bool
@@ -63,7 +61,6 @@ class RootlessImageEngine:
         self._store = store
         self._start_locks: dict[str, asyncio.Lock] = {}
         self._exec_count = 0
-        self._meter = UsageMeter()
 
     def stop_shared_processes(self, sandbox_id: str) -> None:
         """Ends the PID namespace that the pod's containers share. Does nothing if the pod has none."""
@@ -117,7 +114,6 @@ class RootlessImageEngine:
         return replace(bundle, config=config)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
-        self._meter.forget(bundle.id)
         image_volumes.unmount(bundle.home)
         self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
@@ -195,9 +191,6 @@ class RootlessImageEngine:
             bundle.id: [pid for pid in pids.get(bundle.id, ()) if not has_mark(pid, bundle.home)]
             for bundle in containers
         }
-
-    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
-        return self._meter.measure(self.list_pids(containers))
 
     def writable_layer(self, bundle: EngineContainerSpec) -> Sequence[MeasuredTree]:
         return overlay.writable_layer(bundle.home)
