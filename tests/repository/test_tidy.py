@@ -203,7 +203,7 @@ ORDER = {
         observation setup undisturbed_runs specs checks disturbances runs verdict reports
         baseline_cache baseline_learning obstacles disturbance_runner * sweep known_findings decorator project
     """,
-    "testing": "* cluster tools plugin",
+    "testing": "* cluster tools plugin_options plugin_isolation plugin_reports plugin_cluster plugin",
     "testing/tools": "* recording harness sweep rehearsal",
     "tools": "verify timeline why ui cluster_copy install kind",
 }

@@ -16,7 +16,7 @@ from typing import cast
 import pytest
 
 from minik8s.cluster.directory.record_files import ClusterError
-from minik8s.testing import plugin
+from minik8s.testing import plugin, plugin_cluster
 from tests.e2e.harness import strays
 from tests.helpers.waiting import wait_until
 
@@ -51,8 +51,8 @@ def test_example_in_the_testing_docs_matches_the_example_files() -> None:
 
 # pytest reads every name of a plugin, and freezegun those of every module. Before 8.4.2, pytest evaluates annotations.
 INSPECT_PLUGIN = """
-import inspect, sys, minik8s.testing.plugin
-for module in (minik8s.testing, minik8s.testing.plugin):
+import importlib, inspect, sys, minik8s.testing.plugin as plugin, minik8s.testing
+for module in (minik8s.testing, plugin, *map(importlib.import_module, plugin.pytest_plugins)):
     for name, member in inspect.getmembers(module, callable):
         if getattr(member, "__module__", "") == module.__name__:
             inspect.signature(member)
@@ -64,7 +64,7 @@ def test_inspecting_the_pytest_plugin_loads_no_cluster_modules() -> None:
     loaded = subprocess.run(
         [sys.executable, "-c", INSPECT_PLUGIN], capture_output=True, text=True, check=True
     ).stdout.split()
-    assert set(loaded) == {"minik8s", "minik8s.testing", "minik8s.testing.plugin"}
+    assert set(loaded) == {"minik8s", "minik8s.testing", "minik8s.testing.plugin", *plugin.pytest_plugins}
 
 
 @pytest.mark.long
@@ -103,7 +103,7 @@ def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
 def test_non_numeric_cluster_size_is_rejected() -> None:
     config = SimpleNamespace(getini={"minik8s_stores": "many"}.get, getoption={}.get, rootpath=ROOT)
     with pytest.raises(pytest.UsageError, match="minik8s_stores must be a number, not 'many'"):
-        plugin._new_cluster(cast("pytest.Config", config))
+        plugin_cluster.new_cluster(cast("pytest.Config", config))
 
 
 @pytest.mark.parametrize("setting", ["minik8s_open_ports", "minik8s_mounts", "minik8s_config"])
@@ -112,7 +112,7 @@ def test_settings_that_a_copy_cannot_use_are_rejected(setting: str) -> None:
         getini={"minik8s_from": "dump.json", setting: ["9443"]}.get, getoption={}.get, rootpath=ROOT
     )
     with pytest.raises(pytest.UsageError, match=f"{setting} cannot be used with minik8s_from"):
-        plugin._new_cluster(cast("pytest.Config", config))
+        plugin_cluster.new_cluster(cast("pytest.Config", config))
 
 
 def test_invalid_cluster_settings_are_reported_without_a_traceback(
@@ -122,7 +122,7 @@ def test_invalid_cluster_settings_are_reported_without_a_traceback(
     config = SimpleNamespace(getoption={"--minik8s-use": "none"}.get)
     message = r"^no cluster none is running; start it: minik8s up --name none$"
     with pytest.raises(pytest.fail.Exception, match=message) as caught:
-        plugin._session_cluster(cast("pytest.Config", config), ExitStack())
+        plugin_cluster.session_cluster(cast("pytest.Config", config), ExitStack())
     assert not caught.value.pytrace
     assert caught.value.__suppress_context__
 
@@ -186,7 +186,7 @@ def test_file_of_the_flag_wins_and_is_checked_before_the_start(tmp_path: Path, t
         invocation_params=SimpleNamespace(dir=tmp_path),
     )
     with pytest.raises(ClusterError, match=message):
-        plugin._new_cluster(cast("pytest.Config", config))
+        plugin_cluster.new_cluster(cast("pytest.Config", config))
 
 
 @pytest.mark.long
