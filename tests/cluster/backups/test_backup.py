@@ -319,11 +319,22 @@ def host_path_volume(path: str) -> dict:
     return claimed
 
 
-@pytest.mark.parametrize(("path", "place"), [("/srv/data/shop", "mine/shop"), ("/srv/data", "mine"), ("/srv", "mine")])
+@pytest.mark.parametrize(
+    ("path", "place"),
+    [
+        ("/srv/data/shop", "mine/shop"),
+        ("/srv/data", "mine"),
+        ("/srv", "mine"),
+        ("/", "mine"),
+        ("/link/data/shop", "mine/shop"),
+        ("/link", "mine"),
+    ],
+)
 def test_claim_that_can_write_to_a_mount_fails_the_backup_unless_it_is_skipped(tmp_path, path, place):
     file = tmp_path / "a.backup"
     saved(tmp_path)
     (tmp_path / "a/volumes/host-paths-node-0/srv").mkdir(parents=True)
+    (tmp_path / "a/volumes/host-paths-node-0/link").symlink_to("srv")
     mounts = [NodeMount(node_path="/srv/data", machine_path=str(tmp_path / "mine"))]
     (refusal,) = saved(tmp_path, file, volumes=[host_path_volume(path)], mounts=mounts)
     assert f"shop/files (in {tmp_path / place})" in refusal and refusal.endswith("pass --skip-claim shop/files")

@@ -314,3 +314,9 @@ def test_directory_that_its_owner_cannot_read_counts_as_files(refusals, tmp_path
     monkeypatch.setattr(os, "scandir", scan_as_another_user)
     (found,) = refusals(writer("/closed", "node-1"), nodes=1)
     assert "node node-1 cannot be removed" in found
+
+
+def test_mount_that_a_volume_reaches_through_a_link_cannot_go(refusals: Refusals, tmp_path: Path) -> None:
+    (tmp_path / "project").symlink_to("/mnt")
+    objects = writer(f"{tmp_path}/project/db", "node-0")
+    assert "the mounts cannot change: pod shop/db" in refusals(objects, **UNMOUNT)[0]

@@ -12,10 +12,10 @@ from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.host_path_ties import TIED_NODE
 from minik8s.cluster.backups.stored_objects import read_stored_objects
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.linked_mounts import linked_mount_paths
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import (
     READ_ONLY_PATHS,
-    MachinePaths,
     is_of_kernel,
     is_within,
     normalized_path,
@@ -82,7 +82,7 @@ def _locate(
     place = normalized_path(path)
     if place.is_relative_to(directory / "volumes") and place != directory / "volumes":
         return claim  # It is saved with the other entries of that folder.
-    if machine_path := _writable_mounted_path(place, volume, cluster):
+    if machine_path := _writable_mounted_path(place, volume, cluster, directory):
         return msgspec.structs.replace(claim, machine_path=machine_path)
     if folder := _node_folder(volume, folders, cluster):
         return msgspec.structs.replace(claim, data=folder)
@@ -94,20 +94,20 @@ def _locate(
     return msgspec.structs.replace(claim, is_foreign=bool(cluster.advertise_address) or place.is_relative_to(directory))
 
 
-def _writable_mounted_path(place: Path, volume: Document, cluster: Cluster) -> str:
+def _writable_mounted_path(place: Path, volume: Document, cluster: Cluster, directory: Path) -> str:
     """Return the machine's path that a writable mount puts at a volume's place, or within it; "" if none does."""
-    place = without_run_link(place)
     for node in cluster.node_names:
         if _is_on_other_machine(volume, [cluster.registered_name(node)]):
             continue
-        mounts = cluster.mounts_of(node)
-        around = MachinePaths(mounts=mounts, own=cluster.own_paths).mount_around(place)
-        for mount in (mount for mount in mounts if not mount.is_read_only):
-            node_path = without_run_link(Path(mount.node_path))
-            if mount == around:
-                return str(mount.machine_path / place.relative_to(node_path))
-            if node_path.is_relative_to(place):
-                return mount.machine_path
+        paths = cluster.paths_of(node)
+        for path in map(without_run_link, (place, *linked_mount_paths(place, node, cluster, directory))):
+            around = paths.mount_around(path)
+            for mount in (mount for mount in paths.mounts if not mount.is_read_only):
+                node_path = without_run_link(Path(mount.node_path))
+                if mount == around:
+                    return str(mount.machine_path / path.relative_to(node_path))
+                if node_path.is_relative_to(path):
+                    return mount.machine_path
     return ""
 
 

@@ -1,4 +1,4 @@
-"""Refuses the changes after which a program that has files would start without them. Pure.
+"""Refuses the changes after which a program that has files would start without them. It only reads.
 
 This holds for a stopped cluster, too, and for a workload that has no pod at present. A database that finds an empty
 directory makes a new one, and then taking the change back no longer helps.
@@ -12,6 +12,7 @@ from minik8s.api.core_v1 import Node
 from minik8s.cluster.changes.file_users import FileUsage, FileUser, list_file_users
 from minik8s.cluster.changes.node_choice import find_open_nodes, foresee_nodes, list_new_rivals
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.linked_mounts import linked_mount_paths
 from minik8s.cluster.directory.volume_inventory import HOST_PATHS
 from minik8s.kit.linux.node_mounts import without_run_link
 
@@ -77,11 +78,12 @@ class _FileChange:
         return any(self.usage.find_data(machine_path_of(path, node, self.stored, self.directory)) for path in paths)
 
     def _losses(self, user: FileUser, node: str, next_nodes: Iterable[str]) -> Iterator[str]:
+        linked = [link for path in user.paths for link in linked_mount_paths(path, node, self.stored, self.directory)]
         for next_node in next_nodes:
             mounts = [*self.stored.mounts_of(node), *self.wanted.mounts_of(next_node)]
             borders = [Path(path) for path in (*(mount.node_path for mount in mounts), *self.wanted.own_paths)]
             inner = [border for border in borders if _is_within(border, user)]
-            for path in (*user.paths, *inner):
+            for path in (*user.paths, *inner, *linked):
                 old = machine_path_of(path, node, self.stored, self.directory)
                 new = machine_path_of(path, next_node, self.wanted, self.directory)
                 if old != new and self.usage.find_data(old) and not self.usage.find_data(new):

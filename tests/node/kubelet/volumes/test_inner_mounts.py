@@ -125,3 +125,41 @@ def test_mounts_never_propagate_to_the_files_of_the_node(files: NodeFiles) -> No
 def test_read_only_mount_within_a_volume_is_recognized(files: NodeFiles, path: str, expected: bool) -> None:
     volumes = make_pod(spec={"volumes": [{"name": "v", **host_path(files, path)}]}).spec.volumes
     assert InnerMounts(files, files.isolation, files.root).has_read_only_files(volumes) == expected
+
+
+def link_on_node(files: NodeFiles, target: str) -> str:
+    """Returns a path at which a pod has made a link."""
+    (files.locate(HostPathUse(path="/no/shop"), pytest.fail) / "latest").symlink_to(target)
+    return "/no/shop/latest"
+
+
+def link_on_machine(files: NodeFiles, target: str) -> str:
+    link = files.root.parents[1] / "latest"
+    link.symlink_to(f"/no/shop/{target}")
+    return str(link)
+
+
+@pytest.mark.parametrize("volume", [host_path, claim])
+@pytest.mark.parametrize("link", [link_on_node, link_on_machine])
+@pytest.mark.parametrize(
+    ("target", "expected"),
+    [
+        ("uploads/old", {"/v": "uploads/old"}),
+        ("uploads", {"/v": "uploads", "/v/cache": "cache", "/v/scratch": f"{SHOP}/uploads/scratch"}),
+        ("etc/shop.conf", {"/v": "shop.conf:ro"}),
+    ],
+)
+def test_volume_whose_path_is_a_link_into_a_mount_has_that_mount(
+    files: NodeFiles, volume, link, target: str, expected
+) -> None:
+    source = volume(files, link(files, target))
+    source.get("hostPath", {}).pop("type", None)
+    for _ in ("first container", "next one, which finds the mount points"):
+        assert mounts_of(files, source) == expected
+
+
+def test_volume_behind_a_link_stays_with_the_files_that_the_node_has_there(files: NodeFiles) -> None:
+    (files.directory / "no/shop/uploads/old").mkdir(parents=True)
+    (files.directory / "no/shop/uploads/old/rows").write_text("1")
+    path = link_on_node(files, "uploads/old")
+    assert mounts_of(files, host_path(files, path)) == {"/v": f"{SHOP}/uploads/old"}

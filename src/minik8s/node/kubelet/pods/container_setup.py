@@ -22,7 +22,7 @@ from minik8s.node.kubelet.pods import cri_configs, host_path_setup, machine_proc
 from minik8s.node.kubelet.pods.launch_context import LaunchContext
 from minik8s.node.kubelet.spec import env, security
 from minik8s.node.kubelet.volumes import read_only_mounts, shared_memory, single_id_volumes, volumes
-from minik8s.node.kubelet.volumes.inner_mounts import InnerMounts
+from minik8s.node.kubelet.volumes.inner_mounts import InnerMounts, follow_into_mounts
 from minik8s.node.kubelet.volumes.node_files import NodeFiles
 from minik8s.node.kubelet.volumes.node_isolation import NodeIsolation
 from minik8s.wire.cri.api_pb2 import (
@@ -93,7 +93,7 @@ async def container_config(
 
 
 def _has_read_only_files(pod: Pod, home: Path, files: NodeFiles, isolation: NodeIsolation) -> bool:
-    pod_volumes = pod.spec.volumes or ()
+    pod_volumes = follow_into_mounts(pod.spec.volumes or (), files)
     if read_only_mounts.has_read_only_files(pod_volumes, home, isolation):
         return True
     return InnerMounts(files, isolation, home).has_read_only_files(pod_volumes)

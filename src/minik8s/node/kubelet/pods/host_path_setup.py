@@ -35,7 +35,7 @@ from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes.claim_volumes import claim_link
 from minik8s.node.kubelet.volumes.earlier_homes import VolumeIdentity, files_of_volume
-from minik8s.node.kubelet.volumes.inner_mounts import InnerMounts
+from minik8s.node.kubelet.volumes.inner_mounts import InnerMounts, follow_into_mounts
 from minik8s.node.kubelet.volumes.node_files import HostPathUse, NodeFiles
 from minik8s.node.kubelet.volumes.read_only_mounts import with_read_only_mounts
 from minik8s.node.kubelet.volumes.shared_memory import with_own_shared_memory
@@ -108,7 +108,7 @@ async def locate_mounts(
     volumes = [await locate_volume(node, pod, volume) for volume in pod.spec.volumes or () if volume.name in names]
     if node.files and node.files.isolation:
         home = node.pod_directory(pod.metadata.uid)
-        all_volumes = list(pod.spec.volumes or ())
+        all_volumes = await asyncio.to_thread(follow_into_mounts, pod.spec.volumes or (), node.files)
         if not get_annotation(pod, RECYCLED_CLAIM):  # That pod deletes all that it finds in its volume.
             inner = await asyncio.to_thread(InnerMounts, node.files, node.files.isolation, home)
             mounts = await asyncio.to_thread(inner.add_to, mounts, all_volumes, variables)

@@ -53,10 +53,10 @@ class InnerMounts:
 
             around = self._innermost_around(source)
             if around and around != self._innermost_around(self._source_of(top, "")):
-                sub_path = "/".join(source.relative_to(self._mount_point(around)).parts)
+                sub_path = "/".join(source.relative_to(self._files.mount_point(around)).parts)
                 by_path[mount_path] = replace(shared, name=self._name_of(around), subPath=sub_path or None)
             for path in self._within(source):
-                inner_path = mount_path / self._mount_point(path).relative_to(source)
+                inner_path = mount_path / self._files.mount_point(path).relative_to(source)
                 if _is_covered(inner_path, mount_path, mounts):
                     continue
                 _check_propagation(mount, path)
@@ -69,7 +69,7 @@ class InnerMounts:
         tops = filter(None, map(self._node_path_of, volumes if self._paths else ()))
         sources = [self._source_of(top, "") for top in tops]
         mounts = [mount for mount in self._isolation.paths.mounts if mount.is_read_only]
-        mount_points = [self._mount_point(Path(mount.node_path)) for mount in mounts]
+        mount_points = [self._files.mount_point(Path(mount.node_path)) for mount in mounts]
         return any(source in mount_point.parents for source in sources for mount_point in mount_points)
 
     def _name_of(self, path: Path) -> str:
@@ -95,22 +95,30 @@ class InnerMounts:
     def _source_of(self, top: Path, sub_path: str) -> Path:
         """Returns the node's path of a part of a volume, without links, so that it compares with a `_mount_point`."""
         if mount := self._isolation.paths.mount_around(top):
-            root, root_on_node = Path(mount.machine_path), self._mount_point(Path(mount.node_path))
+            root, root_on_node = Path(mount.machine_path), self._files.mount_point(Path(mount.node_path))
         else:
             root, root_on_node = self._files.directory, _ROOT
         place = owned_paths.real_path((self._isolation.machine_path(top) or self._files.own_path(top)) / sub_path)
         root = Path(os.path.realpath(root))
         return root_on_node / place.relative_to(root) if place.is_relative_to(root) else top / sub_path
 
-    def _mount_point(self, path: Path) -> Path:
-        return _ROOT / self._files.own_path(path.parent).relative_to(self._files.directory) / path.name
-
     def _innermost_around(self, source: Path) -> Path | None:
-        around = [path for path in self._paths if source.is_relative_to(self._mount_point(path))]
-        return max(around, key=lambda path: len(self._mount_point(path).parts), default=None)
+        around = [path for path in self._paths if source.is_relative_to(self._files.mount_point(path))]
+        return max(around, key=lambda path: len(self._files.mount_point(path).parts), default=None)
 
     def _within(self, source: Path) -> list[Path]:
-        return [path for path in self._paths if source in self._mount_point(path).parents]
+        return [path for path in self._paths if source in self._files.mount_point(path).parents]
+
+
+def follow_into_mounts(volumes: Sequence[Volume], files: NodeFiles) -> list[Volume]:
+    """Returns a pod's volumes. A hostPath that links lead into a mount has its path there. Raises OSError."""
+    followed = []
+    for volume in volumes:
+        if source := volume.hostPath:
+            path = files.follow_into_mount(normalized_path(source.path))
+            source = replace(source, path=str(path))
+        followed.append(replace(volume, hostPath=source))
+    return followed
 
 
 def _mounted_paths(isolation: NodeIsolation) -> Iterator[Path]:

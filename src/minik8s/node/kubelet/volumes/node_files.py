@@ -16,7 +16,7 @@ import hashlib
 import os
 import shlex
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
@@ -96,7 +96,29 @@ class NodeFiles(msgspec.Struct, frozen=True):
 
     def is_on_machine(self, path: Path) -> bool:
         """Returns whether a path is the machine's already. One that the user may not reach is not."""
-        return self.isolation.machine_path(path) is not None if self.isolation else os.access(path, os.F_OK)
+        if self.isolation:
+            return self.isolation.machine_path(self.follow_into_mount(path)) is not None
+        return os.access(path, os.F_OK)
+
+    def follow_into_mount(self, path: Path) -> Path:
+        """Returns the path within a mount to which links lead a path of the node, or else `path`. Raises OSError.
+
+        A volume stays with the files that a node has there from before the link or the mount.
+        """
+        if not (self.isolation and self.isolation.paths.mounts) or self.isolation.machine_path(path):
+            return path
+        mount_points = self._mount_points(self.isolation)
+        place = _ROOT / self.own_path(path).relative_to(self.directory)
+        around = next((directory for directory in (place, *place.parents) if directory in mount_points), None)
+        if around is None or not self.isolation.paths.mount_around(mount_points[around]):
+            return path
+        if any(_has_own_files(folder, place, mount_points) for folder in (self.directory, *self.other_directories())):
+            return path
+        return mount_points[around] / place.relative_to(around)
+
+    def mount_point(self, path: Path) -> Path:
+        """Returns the path of a mount without the links that lead to it. Raises OSError."""
+        return _ROOT / self.own_path(path.parent).relative_to(self.directory) / path.name
 
     def own_path(self, path: Path) -> Path:
         """Returns where the node would keep a path. The machine's links apply, so /var/run and /run are the same.
@@ -182,6 +204,8 @@ class NodeFiles(msgspec.Struct, frozen=True):
             if isolation.paths.mount_around(path):
                 self._prepare_in_mount(isolation, use, machine_path, warn)
             return machine_path
+        if (in_mount := self.follow_into_mount(path)) != path:
+            return self._locate_isolated(isolation, msgspec.structs.replace(use, path=str(in_mount)), warn)
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
@@ -193,6 +217,15 @@ class NodeFiles(msgspec.Struct, frozen=True):
             self._create_isolated(use, node_path)
         self._make_links(machine_links)
         return node_path  # The caller reports it if it is missing.
+
+    def _mount_points(self, isolation: NodeIsolation) -> dict[Path, Path]:
+        """Returns the paths of the mounts and of the node's own parts in them, by their `mount_point`."""
+        paths = [*(mount.node_path for mount in isolation.paths.mounts), *isolation.paths.own]
+        return {self.mount_point(path): path for path in map(normalized_path, paths)}
+
+    def _hides_files(self, isolation: NodeIsolation, path: Path) -> bool:
+        place = _ROOT / self.own_path(path).relative_to(self.directory)
+        return _has_own_files(self.directory, place, self._mount_points(isolation))
 
     def _make_links(self, machine_links: dict[Path, Path]) -> None:
         """With its own copies, the node keeps a path if a link changes."""
@@ -238,7 +271,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
         missing = _first_missing(machine_path)
         if missing is None:
             records.add("machine", [machine_path, *machine_path.parents])
-            if not is_usual_directory(path) and has_files(self.own_path(path)):
+            if not is_usual_directory(path) and self._hides_files(isolation, path):
                 warn(f'The hostPath "{path}" is mounted from the machine, and hides the files in {self.own_path(path)}')
         elif any(Path(mount.machine_path).is_relative_to(missing) for mount in isolation.paths.mounts):
             raise _vanished(path, machine_path)
@@ -333,15 +366,21 @@ class NodeFiles(msgspec.Struct, frozen=True):
         return records.are_incomplete() and not any(missing.parent.iterdir())
 
 
-def has_files(path: Path) -> bool:
-    """Returns whether a path is a file or directory with content. A mount point has none."""
+def has_files(path: Path, *, ignored: Collection[str] = ()) -> bool:
+    """Returns whether a path is a file or directory with content, besides these entries. A mount point has none."""
     try:
         if path.is_file():
             return path.stat().st_size > 0
         with os.scandir(path) as entries:
-            return any(entries)
+            return any(entry.name not in ignored for entry in entries)
     except OSError:  # It is missing, of another type, or private.
         return os.path.lexists(path)
+
+
+def _has_own_files(directory: Path, path: Path, mount_points: Collection[Path]) -> bool:
+    """Returns whether the node with this directory has more at a path than the ways to the mounts within it."""
+    inner = {point.relative_to(path).parts[0] for point in mount_points if path in point.parents}
+    return has_files(directory / path.relative_to(_ROOT), ignored=inner)
 
 
 def _first_missing(path: Path) -> Path | None:
