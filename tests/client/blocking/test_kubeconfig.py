@@ -243,3 +243,20 @@ def test_file_with_a_malformed_entry_is_refused(tmp_path, entry):
     (tmp_path / "config").write_text(f"contexts: [{entry}]")
     with pytest.raises(KubeconfigError, match="is not a kubeconfig"):
         read_file(tmp_path / "config")
+
+
+@pytest.mark.parametrize("text", ["kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n", "replicas: 3\n"])
+def test_yaml_file_of_another_kind_gets_no_credentials(tmp_path: Path, added: dict, text: str) -> None:
+    file = tmp_path / "mine.yaml"
+    file.write_text(text)
+    with pytest.raises(kubeconfig.KubeconfigError, match="is not a kubeconfig"):
+        kubeconfig.add_entries(file, added)
+    assert file.read_text() == text
+
+
+@pytest.mark.parametrize("text", ["", "# mine\ncontexts: [{name: production}]\n"])
+def test_removal_leaves_a_file_without_those_entries_as_it_is(tmp_path: Path, text: str) -> None:
+    file = tmp_path / "config"
+    file.write_text(text)
+    kubeconfig.remove_entries(file, "minik8s-default")
+    assert file.read_text() == text

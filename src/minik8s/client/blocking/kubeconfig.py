@@ -26,6 +26,7 @@ lazy from minik8s.kit.crypto.tls import reencode_key
 _LOCK_WAIT_S = 5.0
 _LOCK_POLL_S = 0.05
 _SECTIONS = ("clusters", "users", "contexts")
+_FIELDS = (*_SECTIONS, "apiVersion", "kind", "current-context", "preferences", "extensions")
 _AUTHORITY = "certificate-authority-data"
 
 
@@ -170,8 +171,18 @@ def remove_entries(path: Path, name: str, *, stays_current: bool = False) -> Non
         keeps_name = stays_current and document.get("current-context") == name
         return without_entries(document, name) | ({"current-context": name} if keeps_name else {})
 
-    if path.is_file():
+    if path.is_file() and _has_name(path, name):
         edit_file(path, edited)
+
+
+def _has_name(path: Path, name: str) -> bool:
+    """Whether a file has an entry or a current context with this name. Raises KubeconfigError."""
+    try:
+        document = read_file(path)
+    except OSError as error:
+        raise KubeconfigError(f"cannot read {path}: {error.strerror}") from error
+    entries = [entry for section in _SECTIONS for entry in document.get(section) or []]
+    return document.get("current-context") == name or any(entry.get("name") == name for entry in entries)
 
 
 def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
@@ -247,9 +258,20 @@ def read_file(path: Path, *, is_for_editing: bool = False) -> Document:
     if any(documents[1:]):
         raise KubeconfigError(f"{path} has several YAML documents, and is left as it is: give --kubeconfig FILE")
     document = next(iter(documents), None) or {}
-    if not isinstance(document, dict) or not all(_is_valid_section(document, name) for name in _SECTIONS):
+    if (
+        not isinstance(document, dict)
+        or not all(_is_valid_section(document, name) for name in _SECTIONS)
+        or (is_for_editing and _is_of_another_kind(document))
+    ):
         raise KubeconfigError(f"{path} is not a kubeconfig, and is left as it is: give --kubeconfig FILE")
     return document
+
+
+def _is_of_another_kind(document: Document) -> bool:
+    """Whether a document is something else, such as a manifest or a chart's values. A kubeconfig needs no `kind`."""
+    if kind := document.get("kind"):
+        return bool(kind != "Config")
+    return bool(document) and document.keys().isdisjoint(_FIELDS)
 
 
 def _is_valid_section(document: Document, section: str) -> bool:
