@@ -1,12 +1,15 @@
 """What reaches the user's server from the only test of a pytest process, in an isolated run and in another."""
 
 import shutil
+import subprocess
+import sys
 from itertools import product
 from pathlib import Path
 
 import pytest
 
 from minik8s.cluster.processes.programs import own_command
+from minik8s.testing.isolated_environment import HOST
 from tests.helpers.thorough import IS_THOROUGH
 from tests.testing.user_project import home_with, run_pytest
 
@@ -181,3 +184,40 @@ def test_import_cannot_connect_to_a_cluster_of_the_user_by_its_address(mock, tmp
     source = f"import urllib.request\nurllib.request.urlopen('http://127.0.0.1:{mock.server_port}/')"
     assert "minik8s refused a connection" in run_pytest(tmp_path, source)
     assert mock.lines == []
+
+
+LOADS_THE_PLUGIN = """
+import sys, types
+
+client = sys.modules["kubernetes.config.kube_config"] = types.ModuleType("imported before the plugin")
+client.KUBE_CONFIG_DEFAULT_LOCATION = "~/.kube/config"
+pytest_plugins = ["minik8s.testing.plugin"]
+"""
+AFTER_A_FORK = """
+import conftest, os, sys
+
+def test_client_has_the_placeholder():
+    assert conftest.client.KUBE_CONFIG_DEFAULT_LOCATION == os.environ["KUBECONFIG"]
+
+def test_placeholder_outlasts_a_forked_child():
+    if (child := os.fork()) == 0:
+        sys.modules["atexit"]._run_exitfuncs()
+        os._exit(0)
+    os.waitpid(child, 0)
+    assert os.path.exists(os.environ["KUBECONFIG"])
+"""
+
+
+def test_plugin_that_a_conftest_loads_isolates_the_run_and_an_imported_client(tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text(LOADS_THE_PLUGIN)
+    (tmp_path / "test_user.py").write_text(AFTER_A_FORK)
+    line = [sys.executable, "-m", "pytest", "--disable-plugin-autoload"]
+    done = subprocess.run(line, cwd=tmp_path, env={"HOME": str(tmp_path)}, capture_output=True, text=True, timeout=300)
+    assert "2 passed" in done.stdout, done.stdout
+
+
+def test_refusal_of_the_placeholder_does_not_advise_allowing_it(tmp_path: Path) -> None:
+    source = f"import socket\ndef test_it(): socket.create_connection(({HOST!r}, 443))"
+    output = run_pytest(tmp_path, source, settings=())
+    assert "with --minik8s-no-isolate" in output
+    assert "minik8s_allow_servers" not in output

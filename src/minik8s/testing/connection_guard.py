@@ -20,6 +20,7 @@ lazy import asyncio
 
 import pytest
 
+from minik8s.testing.isolated_environment import HOST as PLACEHOLDER_HOST
 from minik8s.testing.own_listeners import has_only_own_listeners, own_sockets
 from minik8s.tools.install.outer_servers import Address, canonical_host, find_proxies, parse_address, parse_addresses
 lazy from minik8s.client.blocking.clientconfig import ACCOUNT
@@ -33,8 +34,8 @@ _MESSAGE = """\
 minik8s refused a connection to {address}, which is {server}.
 If the test means the cluster or store of a fixture, its client was probably configured at import, or in a fixture \
 that runs earlier. Configure it in the test, or in a fixture that takes `minik8s` or `minik8s_store`.
-To reach that server on purpose, set the pytest option minik8s_allow_servers={address}. Tests without those fixtures \
-reach all your servers with --minik8s-no-isolate."""
+{allowing}Tests without those fixtures reach all your servers with --minik8s-no-isolate."""
+_ALLOWING = "To reach that server on purpose, set the pytest option minik8s_allow_servers={address}. "
 _AFTER_REFUSAL = "An earlier test was refused. Since then, code in the background is refused in all tests."
 _HIDDEN_ACCOUNT = (
     "minik8s hides the pod's ServiceAccount from tests. Configure the client in a test or a fixture that takes "
@@ -217,7 +218,9 @@ def _describe_refusal(servers: Mapping[Address, str], host: str, port: int) -> s
         if _is_same_address(address, host, port):
             server_host, _ = address
             text = f"[{server_host}]:{port}" if ":" in server_host else f"{server_host}:{port}"
-            return _MESSAGE.format(address=text, server=server)
+            if server_host == PLACEHOLDER_HOST:
+                return _MESSAGE.format(address=text, server="in the place of your own servers", allowing="")
+            return _MESSAGE.format(address=text, server=server, allowing=_ALLOWING.format(address=text))
     return ""
 
 
