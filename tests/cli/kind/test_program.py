@@ -13,6 +13,7 @@ from minik8s.api.documents import Document
 from minik8s.cli.kind.program import main
 from minik8s.cli.options.cluster_selection import select_cluster_directory
 from minik8s.client.blocking import kubeconfig
+from minik8s.cluster.directory import protected_clusters
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.directory.ownership import DELETED_RECORD
 from minik8s.cluster.directory.record_files import RECORD, ClusterError, default_data_directory
@@ -292,3 +293,27 @@ def test_load_warns_if_it_is_meant_for_only_some_nodes(
     with pytest.raises(SystemExit, match="no program `docker`"):
         kind(f"load docker-image app -n ci {flag}")
     assert ("--nodes has no effect" in capsys.readouterr().err) == is_warned
+
+
+@pytest.mark.parametrize("line", ["delete cluster", "export kubeconfig", "get kubeconfig"])
+@pytest.mark.parametrize("variable", ["", "dev"])
+def test_command_of_a_test_takes_the_users_cluster_only_by_its_flag(
+    kind: Kind, monkeypatch: pytest.MonkeyPatch, line: str, variable: str
+) -> None:
+    name = variable or "kind"
+    directory = stopped_cluster(f"kind-{name}", kind_name=name)
+    monkeypatch.setenv("KIND_CLUSTER_NAME", variable)
+    monkeypatch.setenv(protected_clusters.VARIABLE, protected_clusters.variable_value([directory]))
+    with pytest.raises(SystemExit, match=f"is your own cluster.*add --name {name}$"):
+        kind(line)
+    assert load_cluster(directory)
+    kind(f"delete cluster --name {name}")
+    assert not directory.exists()
+
+
+def test_a_test_that_deletes_all_clusters_leaves_those_of_the_user(kind: Kind, monkeypatch: pytest.MonkeyPatch) -> None:
+    directory = stopped_cluster("kind-dev", kind_name="dev")
+    monkeypatch.setenv(protected_clusters.VARIABLE, protected_clusters.variable_value([directory]))
+    stopped_cluster()
+    kind("delete clusters --all")
+    assert kind("get clusters") == "dev\n"

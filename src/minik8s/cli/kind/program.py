@@ -9,11 +9,13 @@ from pathlib import Path
 from typing import IO
 
 import click
+from click.core import ParameterSource
 
 from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.cli.kind.command_line import KindCommandGroup, arguments_for_click, is_quiet, new_progress
 from minik8s.cli.options.exit_codes import INTERRUPTED
 from minik8s.client.blocking import kubeconfig
+from minik8s.cluster.directory.protected_clusters import is_protected
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.components.options.option_types import DURATION, exit_with_message_on_error
@@ -55,11 +57,26 @@ def _refuse_internal(ctx: click.Context, param: click.Parameter, is_given: bool)
         raise click.UsageError("--internal: this kind is minik8s, whose clusters have no address in Docker's networks")
 
 
+def _require_name_in_test(ctx: click.Context, param: click.Parameter, name: str) -> str:
+    """Keeps the commands of a test away from the user's own clusters. The variable may be the user's, too."""
+    if ctx.get_parameter_source("name") is not ParameterSource.COMMANDLINE and _is_hidden_from_test(name):
+        raise ClusterError(
+            f"a test has started this command, but {name} is your own cluster, so nothing was done. "
+            f"If you do mean that one, add --name {name}"
+        )
+    return name
+
+
+def _is_hidden_from_test(name: str) -> bool:
+    return is_protected(clusters.cluster_directory(name))
+
+
 _name_flag = click.option(
     "-n",
     "--name",
     envvar=_NAME_VARIABLE,
     default=DEFAULT_NAME,
+    callback=_require_name_in_test,
     help=f"Name of the cluster.  [default: ${_NAME_VARIABLE}, or else kind]",
 )
 _kubeconfig_flag = click.option(
@@ -157,7 +174,10 @@ def _delete_clusters(names: tuple[str, ...], deletes_all: bool, kubeconfig_file:
     if not (names or deletes_all):
         raise click.UsageError("no cluster names provided")
     for name in clusters.list_names() if deletes_all else names:
-        clusters.delete_cluster(name, kubeconfig_file, new_progress())
+        if name not in names and _is_hidden_from_test(name):
+            new_progress().print_line(f'kept your own cluster "{name}", because a test has started this command')
+        else:
+            clusters.delete_cluster(name, kubeconfig_file, new_progress())
 
 
 @_get.command("nodes")
