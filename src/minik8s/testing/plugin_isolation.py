@@ -4,6 +4,8 @@ A run is isolated from before its first conftest.py. With --minik8s-no-isolate, 
 isolated_environment.py and isolation.py do the hiding.
 """
 
+from __future__ import annotations  # Otherwise pytest would load the types of annotations in every run.
+
 import os
 import sys
 from collections.abc import Iterator
