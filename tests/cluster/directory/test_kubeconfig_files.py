@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
+from minik8s.client.blocking.kubeconfig import KubeconfigError
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubeconfig_files import check_context_can_be_selected, kubeconfig_path
 from minik8s.cluster.directory.record_files import ClusterError
@@ -44,3 +45,9 @@ def test_start_is_refused_if_the_kubeconfig_that_the_cluster_was_given_has_becom
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=0, network=4, ports={}, kubeconfig=str(file))
     with pytest.raises(ClusterError, match="config is read-only"):
         check_context_can_be_selected("", cluster)
+
+
+def test_file_that_is_no_kubeconfig_is_refused_before_a_start(tmp_path):
+    (tmp_path / "kind.yaml").write_text("kind: Cluster")
+    with pytest.raises(KubeconfigError, match="is not a kubeconfig"):
+        check_context_can_be_selected(str(tmp_path / "kind.yaml"), None)

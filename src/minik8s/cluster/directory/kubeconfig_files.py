@@ -2,9 +2,10 @@
 
 import os
 import stat
+from contextlib import suppress
 from pathlib import Path
 
-from minik8s.client.blocking.kubeconfig import user_kubeconfig_path
+from minik8s.client.blocking.kubeconfig import read_file, user_kubeconfig_path
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.record_files import ClusterError
 from minik8s.node.kubelet.volumes.mount_points import is_mount_point
@@ -13,7 +14,8 @@ from minik8s.node.kubelet.volumes.mount_points import is_mount_point
 def check_context_can_be_selected(requested: str, existing: Cluster | None) -> None:
     """Raise ClusterError if kubectl would stay on its present cluster after a start with this --kubeconfig.
 
-    A device such as /dev/null selects no cluster. Raises KubeconfigError if there is no home directory.
+    A device such as /dev/null selects no cluster. Raises KubeconfigError if there is no home directory, or if the file
+    is no kubeconfig.
     """
     named = requested or (existing.kubeconfig if existing else "")
     file = Path(named) if named else user_kubeconfig_path()
@@ -22,6 +24,9 @@ def check_context_can_be_selected(requested: str, existing: Cluster | None) -> N
             f"{file} is read-only or a mounted file, so kubectl would stay on its current context, and nothing was "
             "changed. Give --kubeconfig FILE, or set KUBECONFIG to a file that can be written"
         )
+    with suppress(OSError):  # Writing it reports the error.
+        if file.is_file():
+            read_file(file, is_for_editing=True)
 
 
 def kubeconfig_path(cluster: Cluster, directory: Path) -> Path:
