@@ -163,3 +163,10 @@ def test_volume_behind_a_link_stays_with_the_files_that_the_node_has_there(files
     (files.directory / "no/shop/uploads/old/rows").write_text("1")
     path = link_on_node(files, "uploads/old")
     assert mounts_of(files, host_path(files, path)) == {"/v": f"{SHOP}/uploads/old"}
+
+
+def test_link_to_a_directory_around_a_mount_is_not_reported_as_empty(files: NodeFiles, tmp_path: Path) -> None:
+    (tmp_path / "home").symlink_to(tmp_path / "uploads")
+    mount = NodeMount(node_path=f"{tmp_path}/uploads/old", machine_path=f"{tmp_path}/uploads/old")
+    files.isolation.paths = MachinePaths(mounts=[mount])
+    assert mounts_of(files, {"hostPath": {"path": f"{tmp_path}/home"}})["/v/old"] == "uploads/old"

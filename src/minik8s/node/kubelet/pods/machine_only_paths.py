@@ -45,6 +45,8 @@ def _is_only_on_machine(files: NodeFiles, use: HostPathUse, place: Path) -> bool
     paths = files.isolation.paths if files.isolation else MachinePaths()
     if not os.access(path, os.F_OK) or str(path) in paths.own or paths.has_mount_within(path):
         return False
+    if place.is_relative_to(files.directory) and paths.has_mount_within("/" / place.relative_to(files.directory)):
+        return False  # Links lead to a directory around a mount.
     with suppress(OSError):  # It is a file, or a pod has closed it.
         return not place.exists() or not any(place.iterdir())
     return False
