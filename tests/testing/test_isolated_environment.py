@@ -221,3 +221,21 @@ def test_refusal_of_the_placeholder_does_not_advise_allowing_it(tmp_path: Path) 
     output = run_pytest(tmp_path, source, settings=())
     assert "with --minik8s-no-isolate" in output
     assert "minik8s_allow_servers" not in output
+
+
+FREEZES = """
+import sys, freezegun, pytest
+
+@pytest.fixture
+def loaded():
+    import minik8s.testing.cluster
+    return set(sys.modules)
+
+def test_it(loaded):
+    with freezegun.freeze_time("2050-01-01"):
+        assert not [name for name in sys.modules.keys() - loaded if name.startswith("minik8s")]
+"""
+
+
+def test_freezing_the_time_loads_no_lazy_import(tmp_path: Path) -> None:
+    assert "1 passed" in run_pytest(tmp_path, FREEZES, settings=())

@@ -10,7 +10,8 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from types import LazyImportType
+from functools import partial
+from types import LazyImportType, ModuleType
 from typing import Any
 
 import pytest
@@ -36,7 +37,7 @@ _SHARED: pytest.StashKey[tuple[ExitStack, str]] = pytest.StashKey()
 
 def __dir__() -> list[str]:
     """Leave out the lazy imports. pytest reads every name of a plugin, and would load them all."""
-    return [name for name, value in globals().items() if not isinstance(value, LazyImportType)]
+    return _loaded_names(globals())
 
 
 @pytest.fixture(scope="session")
@@ -105,6 +106,18 @@ def pytest_configure_node(node: Any) -> None:
         node.workerinput[SHARED_DIRECTORY] = directory
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_fixture_setup() -> None:
+    """Prepare for a fixture that freezes the time."""
+    _hide_lazy_imports_from_freezegun()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call() -> None:
+    """Prepare for a test that freezes the time."""
+    _hide_lazy_imports_from_freezegun()
+
+
 def pytest_unconfigure(config: pytest.Config) -> None:
     """Stop the cluster that the workers shared, and the helper processes that were kept for reuse."""
     if _SHARED in config.stash:
@@ -128,3 +141,15 @@ def _namespace(cluster: FaultInjection, prefix: str) -> Iterator[str]:
     finally:
         with suppress(Exception):
             request_process.call("delete_namespace", cluster, name)
+
+
+def _hide_lazy_imports_from_freezegun() -> None:
+    """freezegun reads every name of every module. What that loads would keep its false `datetime` for the whole run."""
+    if "freezegun" in sys.modules:
+        for name, module in sys.modules.copy().items():
+            if name.startswith("minik8s.") and isinstance(module, ModuleType):
+                vars(module).setdefault("__dir__", partial(_loaded_names, vars(module)))
+
+
+def _loaded_names(namespace: dict[str, Any]) -> list[str]:
+    return [name for name, value in namespace.items() if not isinstance(value, LazyImportType)]
