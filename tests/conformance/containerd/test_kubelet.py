@@ -10,7 +10,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from minik8s.api.core_v1 import PODS, SERVICES
+from minik8s.api.core_v1 import PODS
 from minik8s.api.node_v1 import RUNTIMECLASSES
 from minik8s.kit.linux import kernel
 from tests.conformance.containerd.daemon import IMAGE, needs_containerd, running_containerd
@@ -100,7 +100,7 @@ def test_pods_run_and_support_exec_and_attach_streams(running):
 
 
 @on_each_runtime
-def test_pod_gets_its_dns_config_and_hostname_and_resolves_service_names(running):
+def test_pod_gets_its_hostname_and_its_own_dns_settings_or_those_of_the_cluster(running):
     async def scenario(w: World):
         spec = {
             "restartPolicy": "Never",
@@ -116,13 +116,9 @@ def test_pod_gets_its_dns_config_and_hostname_and_resolves_service_names(running
         resolver = "search a.example", "nameserver 192.0.2.53", "options edns0"
         await w.logged("one", *resolver, "one", "one.sub.default.svc.cluster.local\tone")
 
-        # Services come into the file of a container that runs already.
-        script = "echo begun; until grep -o ' db$' /etc/hosts; do usleep 50000; done"
+        script = "cut -d' ' -f1,2 /etc/resolv.conf"
         await w.create("two", "sh", "-c", script, container={"image": IMAGE}, restartPolicy="Never")
-        await w.logged("two", "begun")
-        service = {"metadata": {"name": "db"}, "spec": {"ports": [{"port": 5432}]}}
-        await w.client.create(SERVICES, service, namespace="default")
-        await w.wait("two", in_phase("Succeeded"))
+        await w.logged("two", "search default.svc.cluster.local", "nameserver 10.77.0.10", "options ndots:5")
 
     run(running, scenario)
 
