@@ -4,14 +4,13 @@ So that you need not wait, the cluster takes a node for lost after 15 s instead 
 one second instead of five minutes.
 """
 
-import http.client
 import json
+import sys
 from collections.abc import Callable
-from contextlib import closing
 
 import grpc
 from guided_run import GuidedRun
-from tools import indent, until
+from tools import HERE, indent, until
 
 from minik8s.cluster.clients.store_members import open_channel
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -74,7 +73,7 @@ class PartitionDemo(GuidedRun):
             took_s += until(lambda: self.ready_pods_elsewhere() == 3, "three pods on the other node", PATIENCE_S)
             self.cluster.show("get", "pods", "-o", "wide")
             self.prove("its pods are replaced on the other node", f"after {took_s:.1f} s", bool(stranded))
-            serving = sum(map(is_serving, addresses))
+            serving = sum(map(self.is_serving, addresses))
             counts = f"{serving + 3} web servers run for 3 replicas"
             self.prove("the old pods still run, as their kubelet does not know", counts, serving == len(addresses))
         print("   the partition ends, and the kubelet learns that its pods are deleted", flush=True)
@@ -82,7 +81,7 @@ class PartitionDemo(GuidedRun):
         self.prove("the node is Ready again", f"after {took_s:.1f} s", True)
         took_s += until(lambda: len(self.cluster.kubectl_json("get", "pods")["items"]) == 3, "three pods", PATIENCE_S)
         self.cluster.show("get", "pods", "-o", "wide")
-        self.prove("it has stopped its old pods", f"after {took_s:.1f} s", not any(map(is_serving, addresses)))
+        self.prove("it has stopped its old pods", f"after {took_s:.1f} s", not any(map(self.is_serving, addresses)))
 
     @property
     def record(self) -> Cluster:
@@ -114,6 +113,11 @@ class PartitionDemo(GuidedRun):
     def is_node_ready(self) -> bool:
         return " Ready" in self.cluster.kubectl("get", "node", NODE, "--no-headers")
 
+    def is_serving(self, address: str) -> bool:
+        """Whether the web server at the address of a pod responds."""
+        answer = self.cluster.minik8s("run", "--", sys.executable, str(HERE / "ask_pod.py"), address, "8080")
+        return answer.strip() == "200"
+
     def ready_pods_elsewhere(self) -> int:
         pods = [pod for pod in self.pods() if pod["spec"].get("nodeName") != NODE]
         return sum(status["ready"] for pod in pods for status in pod["status"].get("containerStatuses", []))
@@ -121,13 +125,3 @@ class PartitionDemo(GuidedRun):
 
 def text_of(outcome: bytes | grpc.RpcError) -> str:
     return "it succeeded" if isinstance(outcome, bytes) else f"the request failed with {outcome.code().name}"
-
-
-def is_serving(address: str) -> bool:
-    """Whether the web server at the address of a pod responds."""
-    with closing(http.client.HTTPConnection(address, 8080, timeout=30)) as connection:
-        try:
-            connection.request("GET", "/")
-            return connection.getresponse().status == 200
-        except OSError:
-            return False

@@ -39,7 +39,7 @@ class Cluster:
         self.kubeconfig = data_directory / "kubeconfig"
         self._kubectl = kubectl_line()
         self._environment = os.environ | {"KUBECACHEDIR": str(data_directory / "kube-cache")}
-        self._environment.pop("MINIK8S_ENGINE", None)  # The proofs send requests from this machine to cluster IPs.
+        self._environment.pop("MINIK8S_ENGINE", None)  # The proofs are written for the default engine.
         # This only matters on a machine with neither user namespaces nor Landlock, where `up` says so.
         self._environment["MINIK8S_ALLOW_UNCONFINED_PODS"] = "true"
 
