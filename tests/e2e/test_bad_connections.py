@@ -216,13 +216,15 @@ def test_bad_clients_at_every_port_disturb_no_component_and_no_other_client(busy
         watch = api.watch("/api/v1/namespaces/default/configmaps", timeout_s=100)
         next(watch)
 
-        clients = {port: find_good_client(port, contexts) for port in ports}
+        # The egress relay's UDP port responds only to the datagrams that the kernel redirects to it.
+        (egress,) = (port for port in ports if (port.owner, port.protocol) == ("egress", "udp"))
+        clients = {port: None if port == egress else find_good_client(port, contexts) for port in ports}
         cases = sum(treat_badly_beside_other_clients(port, good) for port, good in clients.items())
         print(f"{len(ports)} ports ({dict(Counter(port.protocol for port in ports))}), {cases} cases")
 
         # Only members of the store may use the ports for peers.
         peer_ports = {record.ports[f"{name}/peer"] for name in record.store_names}
-        assert {port.address[1] for port, good in clients.items() if not good} == peer_ports
+        assert {port.address[1] for port, good in clients.items() if not good and port != egress} == peer_ports
         assert [good.port for good in clients.values() if good and not good.is_served()] == []
         api.create("/api/v1/namespaces/default/configmaps", {"metadata": {"name": "afterwards"}})
         assert "afterwards" in (event["object"]["metadata"]["name"] for event in watch)
