@@ -1,5 +1,7 @@
 """The fixtures work beside the mocks of a test, and behind a proxy."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -21,3 +23,24 @@ def test_requests_of_the_plugin_pass_all_mocks_and_never_end_the_run(mock, tmp_p
     assert "the namespace cannot be described: the code under test must work offline" in output
     assert [page.name for page in (tmp_path / "pages").iterdir()] == ["test_user.py-test_fails_with_a_report.html"]
     assert mock.lines == []
+
+
+FREEZING = """
+import sys, freezegun, msgspec
+from lightkube.models.core_v1 import Pod
+import minik8s.testing.cluster, minik8s.testing.plugin
+
+count = 0
+while count != (count := len(sys.modules)):  # Each time, freezegun resolves the lazy imports of all loaded modules.
+    with freezegun.freeze_time("2050-01-01"):
+        pass
+time = "2001-02-03T04:05:06Z"
+condition = {"type": "Ready", "status": "True", "lastProbeTime": time}
+text = msgspec.json.encode({"metadata": {"creationTimestamp": time}, "status": {"conditions": [condition]}})
+print(msgspec.json.decode(text, type=Pod).status.conditions[0].lastProbeTime.year)
+"""
+
+
+def test_lightkube_still_reads_times_after_freezegun_has_imported_our_modules() -> None:
+    done = subprocess.run([sys.executable, "-c", FREEZING], capture_output=True, text=True)
+    assert done.stdout == "2001\n", done.stderr

@@ -6,7 +6,7 @@ conditions, and the spec but for its node and the name of its token volume.
 
 import re
 from collections.abc import Callable
-from functools import lru_cache
+from functools import cache, lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -83,12 +83,22 @@ class _RawPod(msgspec.Struct):
     status: _RawPodStatus
 
 
+def _decoder(model: Any) -> Callable[[bytes], Any]:
+    """Returns a decoder that is built at its first use.
+
+    freezegun can import this module while it replaces `datetime`. msgspec would then keep the replacement in
+    lightkube's models, also for the user's own client.
+    """
+    build = cache(partial(msgspec.json.Decoder, model))
+    return lambda text: build().decode(text)
+
+
 def _interning_decoder(model: Any) -> Callable[[bytes], Any]:
     """Returns a decoder that returns the same object for the same text."""
-    return lru_cache(_TEXTS_MAX)(msgspec.json.Decoder(model).decode)
+    return lru_cache(_TEXTS_MAX)(_decoder(model))
 
 
-_decode_parts = msgspec.json.Decoder(_RawPod).decode
+_decode_parts = _decoder(_RawPod)
 _decode_labels = _interning_decoder(dict[str, str] | None)
 _decode_annotations = _interning_decoder(dict[str, str] | None)
 _decode_owners = _interning_decoder(list[OwnerReference] | None)
