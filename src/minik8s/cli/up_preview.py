@@ -23,6 +23,8 @@ def print_difference(
     if installs_gateway_api and existing and _lacks_gateway_api(existing, directory):
         lines.append("install the Gateway API")
     lines += [f"refused: {refusal}" for refusal in change.refusals]
+    for warning in change.warnings:
+        click.echo(to_printable_lines(f"warning: {warning}"), err=True)
     if lines:
         click.echo(to_printable_lines("\n".join(lines)))
     else:

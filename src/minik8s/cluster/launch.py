@@ -93,7 +93,8 @@ def start_cluster(
             adapt_to_place(directory)  # First, so that a failed start does not bring the old paths back.
         previous = load_cluster(directory)
         if previous and (settings.restates_nodes or not _keeps_live_settings(previous, settings)):
-            check_change(directory, settings)
+            for warning in check_change(directory, settings).warnings:
+                progress.print_line(f"warning: {warning}")
         if previous and (converted := file_permissions.with_ignored_permissions(settings, previous, directory)):
             settings = converted
             progress.print_line(file_permissions.NOTICE)

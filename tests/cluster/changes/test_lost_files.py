@@ -11,7 +11,10 @@ import msgspec
 import pytest
 
 from minik8s.api.documents import Document
+from minik8s.cluster.changes.decision import decide_change
+from minik8s.cluster.changes.file_users import FileUsage
 from minik8s.cluster.changes.preview import preview_change
+from minik8s.cluster.changes.usage import RunningCluster
 from minik8s.cluster.directory.cluster import save_cluster
 from minik8s.cluster.directory.record import NodeSettings, NodeTaint
 from minik8s.kit.linux.node_mounts import NodeMount
@@ -26,6 +29,9 @@ AVOIDED = NodeSettings(taints=[NodeTaint(key="old", effect="PreferNoSchedule")])
 DB = NodeSettings(labels={"tier": "db"})
 IS_DB = {"matchExpressions": [{"key": "tier", "operator": "In", "values": ["db"]}]}
 PREFERS_DB = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": IS_DB}]}}
+ZONED = NodeSettings(labels={"topology.kubernetes.io/zone": "b"})
+BY_TIER = {"maxSkew": 1, "topologyKey": "tier", "whenUnsatisfiable": "ScheduleAnyway"}
+ON_FIRST = {"kubernetes.io/hostname": "node-0"}
 CLAIM = {"persistentVolumeClaim": {"claimName": "db"}}
 UNMOUNT = {"unmounted_paths": ["/mnt"]}
 
@@ -181,47 +187,59 @@ def stored_node(name: str, taints: Sequence[NodeTaint] = ()) -> Objects:
         (writer("/first", "node-0", nodeSelector=DB.labels), [PLAIN, PLAIN], [PLAIN, DB], "node-1"),
         (writer("/first", "node-0"), [PLAIN, PLAIN], [AVOIDED, PLAIN], "node-1"),
         (writer("/first", "node-0", affinity=PREFERS_DB), [PLAIN, PLAIN], [PLAIN, PLAIN, DB], "node-2"),
-        (writer("/first", "node-0", nodeSelector=DB.labels), [DB, PLAIN], [DB, DB], ""),
-        (writer("/first", "node-0"), [PLAIN, PLAIN], [PLAIN, PLAIN, DB], ""),
-        (writer("/first", "node-0"), [PLAIN, PLAIN], [AVOIDED, AVOIDED], ""),
+        (writer("/first", "node-0", affinity=PREFERS_DB), [PLAIN, PLAIN], [PLAIN, DB], "node-1"),
+        (writer("/first", "node-0", nodeSelector=DB.labels), [DB, PLAIN], [DB, DB], "node-1"),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [PLAIN, PLAIN, PLAIN], "node-2"),
+        (workload("statefulsets", "/first"), [PLAIN, PLAIN], [PLAIN, PLAIN, PLAIN], "node-2"),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [PLAIN, ZONED], "node-1"),
+        (writer("/first", "node-0", topologySpreadConstraints=[BY_TIER]), [DB, PLAIN], [DB, DB], "node-1"),
+        (writer("/first", "node-0", nodeSelector=ON_FIRST), [PLAIN, PLAIN], [AVOIDED, ZONED, PLAIN], ""),
+        (writer("/first", "node-0"), [PLAIN, PLAIN], [PLAIN, PLAIN, TAINTED], ""),
+        (writer("/first", "node-0", tolerations=[{"key": "old", "operator": "Exists"}]), [PLAIN], [AVOIDED, PLAIN], ""),
         (writer("/second", "node-1"), [PLAIN, PLAIN], [DB, PLAIN], ""),
-        (writer("/second", "node-1", affinity=PREFERS_DB), [TAINTED, DB], [PLAIN, DB], ""),
+        (writer("/new", "node-0"), [PLAIN, PLAIN], [PLAIN, PLAIN, PLAIN], ""),
+        (volume("/first"), [PLAIN, PLAIN], [PLAIN, PLAIN, PLAIN], ""),
         (writer("/second", "node-1", owner="DaemonSet"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
         (writer("/mnt", "node-1"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
         (writer(CLAIM, "node-1") | volume("/second", tied="node-1"), [TAINTED, PLAIN], [PLAIN, PLAIN], ""),
     ],
 )
-def test_no_other_node_can_become_the_first_choice_of_a_pod_with_files(refusals, objects, before, after, rival):
+def test_file_cannot_offer_a_pod_a_node_without_its_files(refusals, objects, before, after, rival):
     found = refusals(objects, {"node_settings": before}, node_settings=after)
     assert [f"the next pod could go to {rival}" in refusal for refusal in found] == [True] * bool(rival)
 
 
-@pytest.mark.parametrize(
-    ("owner", "other_nodes", "count"),
-    [
-        ("StatefulSet", ["node-0"], 1),
-        ("StatefulSet", ["node-0", "node-1"], 1),
-        ("StatefulSet", ["node-1"], 0),
-        ("ReplicaSet", ["node-0"], 1),
-        ("ReplicaSet", ["node-0", "node-1"], 0),
-    ],
-)
-def test_new_node_cannot_draw_a_replica_away_from_its_files(refusals, owner, other_nodes, count):
-    objects = writer("/first", "node-0", owner=owner)
-    for node in other_nodes:
-        (replica,) = writer("/new", node, owner=owner).values()
-        replica["metadata"]["name"] = node
-        objects[f"pods/shop/{node}"] = replica
-    assert ["could go to node-2" in refusal for refusal in refusals(objects, nodes=3)] == [True] * count
+def test_flags_add_a_node_to_a_stopped_cluster_with_a_warning(refusals, tmp_path):
+    objects = writer("/first", "node-0", owner="StatefulSet")
+    (replica,) = writer("/new", "node-0", owner="StatefulSet").values()
+    replica["metadata"]["name"] = "db-1"
+    objects["pods/shop/db-1"] = replica
+    (found,) = refusals(objects, nodes=3, is_from_file=True)
+    assert refusals(objects, nodes=3) == []
+    (warning,) = preview_change(tmp_path / "a", wanted(nodes=3)).warnings
+    assert "could go to node-2" in warning and warning in found
 
 
-@pytest.mark.parametrize(("node", "count"), [("node-0", 1), ("node-1", 0)])
-def test_new_node_cannot_draw_a_pod_away_from_one_that_it_avoids(refusals, node, count):
-    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
-    avoids = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]}
-    web = pod_document("web", metadata={"namespace": "shop", "labels": {"app": "web"}}, spec={"nodeName": node})
-    objects = writer("/first", "node-0", affinity={"podAntiAffinity": avoids}) | {"pods/shop/web": web}
-    assert len(refusals(objects, nodes=3)) == count
+def test_running_cluster_refuses_the_flag_of_which_a_stopped_one_warns(tmp_path):
+    stored = recorded(has_own_files=True)
+    own = tmp_path / "volumes/host-paths-node-0/first"
+    usage = FileUsage(find_data={own: own / "rows"}.get, pods=list(writer("/first", "node-0").values()))
+    grown = msgspec.structs.replace(stored, nodes=3)
+    (found,) = decide_change(stored, grown, tmp_path, RunningCluster(), usage=usage).refusals
+    assert "could go to node-2" in found
+
+
+def test_new_node_has_the_labels_of_the_machine(refusals):
+    linux = {"kubernetes.io/os": "linux"}
+    node = {"minions/node-0": {"metadata": {"name": "node-0", "labels": linux}}}
+    (found,) = refusals(writer("/first", "node-0", nodeSelector=linux) | node, nodes=3, is_from_file=True)
+    assert "could go to node-2" in found
+
+
+def test_pod_that_has_ended_needs_no_files(refusals):
+    objects = writer("/first", "node-0", owner="Job")
+    objects["pods/shop/db"]["status"] = {"phase": "Succeeded"}
+    assert refusals(objects, nodes=3, is_from_file=True) == []
 
 
 @pytest.mark.parametrize(("path", "count"), [("/first", 1), ("/new", 0), ("/mnt", 0)])
@@ -249,7 +267,9 @@ def test_label_cannot_lead_a_volume_away_from_its_files(refusals, pods):
     objects["persistentvolumes/pv"]["spec"]["nodeAffinity"] = {"required": {"nodeSelectorTerms": [IS_DB]}}
     (found,) = refusals(objects | pods, {"node_settings": [DB]}, node_settings=[PLAIN, DB])
     assert "taints and labels of node-0" in found
-    assert refusals(objects | pods, {"node_settings": [DB]}, node_settings=[DB, DB]) == []
+    assert refusals(objects | pods, {"node_settings": [DB]}, node_settings=[DB, PLAIN, PLAIN]) == []
+    found = refusals(objects | pods, {"node_settings": [DB]}, node_settings=[DB, DB])
+    assert ["could go to node-1" in refusal for refusal in found] == [True] * len(pods)
 
 
 @pytest.mark.parametrize("has_pod", [True, False])

@@ -11,7 +11,7 @@ import msgspec
 from minik8s.api.documents import labels_of, name_of, node_of
 from minik8s.cluster.changes import data_refusals
 from minik8s.cluster.changes.file_users import FileUsage
-from minik8s.cluster.changes.lost_files import lost_file_refusals
+from minik8s.cluster.changes.lost_files import lost_file_refusals, lost_file_risks
 from minik8s.cluster.changes.node_patches import taints_of
 from minik8s.cluster.changes.steps import ChangeStep, PartStep, SettingStep, label_part, part_steps, taint_part
 from minik8s.cluster.changes.usage import RunningCluster
@@ -25,6 +25,7 @@ class ClusterChange(msgspec.Struct, frozen=True):
 
     steps: list[ChangeStep] = []
     refusals: list[str] = []
+    warnings: list[str] = []
 
 
 def decide_change(
@@ -50,6 +51,11 @@ def decide_change(
     if stores not in (None, len(stored.store_names)) and not stored.has_external_store:
         steps.append(SettingStep("--stores", str(len(stored.store_names)), str(stores)))
     losses = lost_file_refusals(stored, wanted, directory, usage) if usage else []
+    risks = lost_file_risks(stored, wanted, directory, usage) if usage and not losses else []
+    if running is None and not (is_from_file or (usage and usage.restates_nodes)):
+        # Scripts rely on `down` and `up --nodes`. Pods keep their nodes at the start, so a warning comes in time.
+        return ClusterChange(steps, losses, warnings=risks)
+    losses += [f"the nodes cannot change, as {risk}" for risk in risks]
     if running is None:
         removals = _undrained_removals(stored, wanted, directory) if is_from_file else []
         evictions = _unchecked_evictions(wanted, directory, usage) if usage and usage.restates_nodes else []

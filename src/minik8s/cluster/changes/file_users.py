@@ -13,18 +13,16 @@ from minik8s.api.documents import (
     controller_of,
     is_active,
     is_terminating,
-    labels_of,
     name_of,
     namespace_of,
     node_of,
     phase_of,
 )
-from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.api.volumes.host_path_ties import HOST_KEYS, TIED_NODE
 from minik8s.cluster.conversion.used_paths import claim_of, claims_of, pod_spec, used_paths
 
 MIRROR = "kubernetes.io/config.mirror"
-_PLACEMENT_FIELDS = ("nodeSelector", "affinity", "tolerations")
+_PLACEMENT_FIELDS = ("nodeSelector", "affinity", "tolerations", "topologySpreadConstraints")
 
 
 class FileUsage(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,7 +46,6 @@ class FileUser(msgspec.Struct, frozen=True, kw_only=True):
     volume_selectors: Sequence[NodeSelector] = ()  # the affinities of its volumes, which may select by any label
     node: str = ""  # the Node that it runs on
     can_move: bool = True  # whether it gets a pod on another node if its own is closed to it
-    is_crowded: bool = False  # whether the scheduler would keep its next pod away from other pods of its node
     placement: PodSpec | None = None  # None: it may run on any node
 
 
@@ -127,28 +124,8 @@ def _user_of(pod: Document, paths: list[Path], volumes: Sequence[Document], usag
         _volume_user(f"{pod['kind']} {namespace_of(pod)}/{name_of(pod)}", paths, volumes),
         node=node_of(pod),
         can_move=is_evicted(pod) and controller_of(pod) is not None,
-        is_crowded=bool(paths and node_of(pod)) and _is_crowded(pod, usage.pods),
         placement=msgspec.convert(placement | {"containers": []}, PodSpec),
     )
-
-
-def _is_crowded(pod: Document, pods: Sequence[Document]) -> bool:
-    """Whether a pod shares its node with a replica, or with a pod that it prefers to avoid."""
-    others = [
-        other
-        for other in pods
-        if namespace_of(other) == namespace_of(pod) and name_of(other) != name_of(pod) and is_active(other)
-    ]
-    owner = controller_of(pod)
-    replica_nodes = {node_of(other) for other in others if controller_of(other) == owner} - {""}
-    if owner and node_of(pod) in replica_nodes:
-        # Other replicas are interchangeable: if they are on several nodes, each takes the files that it finds.
-        return owner["kind"] == "StatefulSet" or len(replica_nodes) == 1
-    anti_affinity = (pod["spec"].get("affinity") or {}).get("podAntiAffinity") or {}
-    terms = anti_affinity.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-    selectors = [term["podAffinityTerm"].get("labelSelector") for term in terms]
-    neighbours = [labels_of(other) for other in others if node_of(other) == node_of(pod)]
-    return any(label_selector_matches(selector, labels) for selector in selectors for labels in neighbours)
 
 
 def _gives_node_to(workload: Document, pod: Document) -> bool:

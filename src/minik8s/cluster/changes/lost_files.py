@@ -21,7 +21,7 @@ _KEEP_NODE_OPEN = (
     "First let it stay on that node, with a toleration or another selector. Among several nodes, the role "
     "control-plane has a taint: to avoid it, give the node the role worker, or an InitConfiguration with `taints: []`"
 )
-_SELECT_NODE = "First select the nodes that have its workload's files, by their label kubernetes.io/hostname"
+_SELECT_NODE = "To prevent that, select the nodes that have its workload's files, by their label kubernetes.io/hostname"
 
 
 def lost_file_refusals(stored: Cluster, wanted: Cluster, directory: Path, usage: FileUsage) -> list[str]:
@@ -29,6 +29,13 @@ def lost_file_refusals(stored: Cluster, wanted: Cluster, directory: Path, usage:
     change = _FileChange(stored, wanted, directory, usage, *foresee_nodes(stored, wanted, usage))
     refusals = (next(change.refusals(user), "") for user in list_file_users(usage))
     return [refusal for refusal in dict.fromkeys(refusals) if refusal]  # A StatefulSet can be several users.
+
+
+def lost_file_risks(stored: Cluster, wanted: Cluster, directory: Path, usage: FileUsage) -> list[str]:
+    """Return a text for each pod or workload that a change could lead to a node without its files."""
+    change = _FileChange(stored, wanted, directory, usage, *foresee_nodes(stored, wanted, usage))
+    risks = (next(change.risks(user), "") for user in list_file_users(usage) if user.can_move and user.placement)
+    return [risk for risk in dict.fromkeys(risks) if risk]
 
 
 def machine_path_of(path: Path, node: str, cluster: Cluster, directory: Path) -> Path:
@@ -53,8 +60,7 @@ class _FileChange:
     def refusals(self, user: FileUser) -> Iterator[str]:
         before = find_open_nodes(user, self.nodes_before)
         after = find_open_nodes(user, self.nodes_after)
-        names = zip(self.stored.node_names, self.stored.registered_names, strict=True)
-        for node in [node for node, name in names if name == user.node] if user.node else before:
+        for node in self._present_nodes(user, before):
             name = self.stored.registered_name(node)
             if node not in self.wanted.node_names:
                 for loss in self._losses(user, node, after if user.can_move else []):
@@ -68,10 +74,20 @@ class _FileChange:
             else:
                 for loss in self._losses(user, node, [node]):
                     yield f"the mounts cannot change: {loss}. {_KEEP_FILES}"
-                for rival in list_new_rivals(node, before, after) if user.can_move else ():
-                    moving = f"the next pod could go to {self.wanted.registered_name(rival)}"
-                    for loss in self._losses(user, node, [rival]):
-                        yield f"the nodes cannot change, as {moving}: {loss}. {_SELECT_NODE}, such as {name}"
+
+    def risks(self, user: FileUser) -> Iterator[str]:
+        before = find_open_nodes(user, self.nodes_before)
+        after = find_open_nodes(user, self.nodes_after)
+        for node in self._present_nodes(user, before):
+            advice = f"{_SELECT_NODE}, such as {self.stored.registered_name(node)}"
+            for rival in list_new_rivals(node, before, after):
+                for loss in self._losses(user, node, [rival]):
+                    yield f"the next pod could go to {self.wanted.registered_name(rival)}: {loss}. {advice}"
+
+    def _present_nodes(self, user: FileUser, open_nodes: Iterable[str]) -> list[str]:
+        """Return the node of a pod, or all nodes on which a workload without one can have run."""
+        names = zip(self.stored.node_names, self.stored.registered_names, strict=True)
+        return [node for node, name in names if name == user.node] if user.node else list(open_nodes)
 
     def _has_own_files(self, user: FileUser, node: str) -> bool:
         paths = [path for path in user.paths if not self.stored.machine_paths.is_same_on_all_nodes(path)]

@@ -1,7 +1,7 @@
-"""Foresees which nodes could get the next pod of a workload with files, before and after a change. Pure.
+"""Lists the nodes that are open to a workload with files, before and after a change. Pure.
 
-It weighs nothing, and so does not predict the scheduler's choice. A node is only sure to win over another if that has
-all its drawbacks, and either more or a later name.
+It does not predict which of them the scheduler takes, as that also depends on other pods and on the moment. A pod may
+go to any open node, so a change is only known to be harmless if the pod finds the nodes as they were.
 """
 
 from collections.abc import Iterator
@@ -18,18 +18,15 @@ from minik8s.cluster.changes.node_patches import LEAVING, changed_node, taints_o
 from minik8s.cluster.directory.cluster import Cluster
 
 _LABELS_OF_MACHINE = ("kubernetes.io/os", "kubernetes.io/arch")
+_ZONE = "topology.kubernetes.io/zone"  # Replicas spread over zones unasked.
 _PASSING_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", LEAVING.key)  # A cordon is one.
 
 
 class OpenNode(NamedTuple):
-    """A node on which a pod may run, with the pod's wishes that it does not meet."""
+    """What a pod can notice of a node on which it may run."""
 
-    name: str
-    drawbacks: frozenset[str]
-
-    def wins_over(self, other: OpenNode) -> bool:
-        """Whether the plugin HostPathTies prefers this node, whatever the weights of the wishes."""
-        return self.drawbacks < other.drawbacks or (self.drawbacks == other.drawbacks and self.name <= other.name)
+    labels: dict[str, str]  # those whose keys it names
+    taints: frozenset[tuple[str, str]]  # the key and effect of those that it does not tolerate
 
 
 def foresee_nodes(stored: Cluster, wanted: Cluster, usage: FileUsage) -> tuple[dict[str, Node], dict[str, Node]]:
@@ -50,20 +47,13 @@ def foresee_nodes(stored: Cluster, wanted: Cluster, usage: FileUsage) -> tuple[d
 
 def find_open_nodes(user: FileUser, nodes: dict[str, Node]) -> dict[str, OpenNode]:
     """Return those of the nodes on which a new pod may run."""
-    return {
-        name: OpenNode(node.metadata.name, frozenset(_drawbacks(user, node)))
-        for name, node in nodes.items()
-        if _may_run(user, node)
-    }
+    return {name: _as_noticed(user, node) for name, node in nodes.items() if _may_run(user, node)}
 
 
-def list_new_rivals(node: str, before: dict[str, OpenNode], after: dict[str, OpenNode]) -> Iterator[str]:
-    """Yield the nodes over which this one is not sure to win after a change, if the change concerns one of the two."""
-    own = after.get(node)
-    for name, other in after.items():
-        is_concerned = own != before.get(node) or other != before.get(name)
-        if is_concerned and not (own and own.wins_over(other)):
-            yield name
+def list_new_rivals(node: str, before: dict[str, OpenNode], after: dict[str, OpenNode]) -> list[str]:
+    """Return the other open nodes that a change opens or alters; all of them if it alters this node."""
+    is_altered = after.get(node) != before.get(node)
+    return [name for name, other in after.items() if name != node and (is_altered or other != before.get(name))]
 
 
 def _stated_node(cluster: Cluster, node: str, labels_of_machine: dict[str, str]) -> Document:
@@ -95,15 +85,22 @@ def _may_run(user: FileUser, node: Node) -> bool:
     return not is_kept_away and pod_matches_node(placement, node)
 
 
-def _drawbacks(user: FileUser, node: Node) -> Iterator[str]:
-    if user.placement is None:
-        return
-    if user.is_crowded and node.metadata.name == user.node:
-        yield "other pods"
-    yield from (f"taint {number}" for number in range(len(_untolerated(user.placement, node))))  # All count alike.
-    affinity = user.placement.affinity.nodeAffinity if user.placement.affinity else None
-    terms = affinity.preferredDuringSchedulingIgnoredDuringExecution if affinity else None
-    yield from (f"term {number}" for number, term in enumerate(terms or ()) if not term_matches(term.preference, node))
+def _as_noticed(user: FileUser, node: Node) -> OpenNode:
+    placement = user.placement
+    if placement is None:
+        return OpenNode({}, frozenset())
+    keys = {_ZONE, *_named_keys(msgspec.to_builtins([placement.affinity, placement.topologySpreadConstraints]))}
+    labels = {key: value for key, value in (node.metadata.labels or {}).items() if key in keys}
+    return OpenNode(labels, frozenset((taint.key, taint.effect) for taint in _untolerated(placement, node)))
+
+
+def _named_keys(wishes: object) -> Iterator[str]:
+    """Yield the keys of labels in affinities and spread constraints, at any depth."""
+    if isinstance(wishes, dict):
+        yield from (wishes[field] for field in ("key", "topologyKey") if field in wishes)
+        wishes = list(wishes.values())
+    for part in wishes if isinstance(wishes, list) else ():
+        yield from _named_keys(part)
 
 
 def _untolerated(placement: PodSpec, node: Node) -> list[Taint]:
