@@ -44,12 +44,12 @@ async def routed() -> AsyncIterator[tuple[Peer, asyncio.Queue[tuple[str, Peer]]]
             opened.put_nowait((name, Peer(cleanup.enter_context(server.accept()[0]))))
         return near.socket
 
-    async def connect_in_cluster(host: str, port: int) -> socket.socket | None:
+    async def connect_to_server(host: str, port: int) -> socket.socket | None:
         if host == "down":
             raise ConnectionRefusedError
         return await connect(f"web:{port}") if host == "web" else None
 
-    router = ProxyRequestRouter(connect_to_proxy=connect, connect_in_cluster=connect_in_cluster)
+    router = ProxyRequestRouter(connect_to_proxy=connect, connect_to_server=connect_to_server)
     async with asyncio.timeout(20), ConnectionTasks() as tasks:
         with ExitStack() as cleanup:
             listener = socket.create_server(("127.0.0.1", 0))

@@ -44,16 +44,21 @@ class ServerRoute:
         """
         if self.proxy is None:
             return _open_tcp_connection((self.host, self.port), timeout_s)
-        proxy_host = self.proxy.hostname or ""
-        proxy_port = self.proxy.port or proxies.PORTS[self.proxy.scheme]
-        connection = _open_tcp_connection((proxy_host, proxy_port), timeout_s)
+        address = (self.proxy.hostname or "", self.proxy.port or proxies.PORTS[self.proxy.scheme])
+        return self.greet_proxy(_open_tcp_connection(address, timeout_s), proxy_tls, is_tunnel=is_tunnel)
+
+    def greet_proxy(
+        self, connection: socket.socket, proxy_tls: ssl.SSLContext | None = None, *, is_tunnel: bool
+    ) -> socket.socket:
+        """Does the rest of `connect` on a TCP connection to the proxy, and closes that after a failure."""
+        assert self.proxy is not None
         try:
-            if self.proxy.scheme.startswith("socks5"):
+            if self.proxy.scheme.startswith("socks"):
                 self._open_socks_tunnel(connection)
                 return connection
             if self.proxy.scheme == "https":
                 context = proxy_tls or _system_trust_context()
-                connection = as_plain_socket(context.wrap_socket(connection, server_hostname=proxy_host))
+                connection = as_plain_socket(context.wrap_socket(connection, server_hostname=self.proxy.hostname))
             if is_tunnel:
                 self._open_http_tunnel(connection)
         except BaseException:

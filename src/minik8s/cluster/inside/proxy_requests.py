@@ -29,11 +29,11 @@ class ProxyRequestRouter:
         self,
         *,
         connect_to_proxy: Callable[[], Awaitable[socket.socket]],
-        connect_in_cluster: Callable[[str, int], Awaitable[socket.socket | None]],
+        connect_to_server: Callable[[str, int], Awaitable[socket.socket | None]],
     ) -> None:
-        """`connect_in_cluster` returns None for a host outside. Both return non-blocking sockets, or raise OSError."""
+        """`connect_to_server` returns None to leave it to the proxy. Sockets are non-blocking. Both raise OSError."""
         self._connect_to_proxy = connect_to_proxy
-        self._connect_in_cluster = connect_in_cluster
+        self._connect_to_server = connect_to_server
 
     async def serve(self, connection: socket.socket, address: object) -> None:
         """Serves a connection, which a client may use for several hosts. Raises OSError."""
@@ -53,7 +53,7 @@ class ProxyRequestRouter:
         url = urlsplit(b"http://" + request.target if is_tunnel else request.target)
         direct = None
         if url.scheme == b"http" and url.hostname:
-            direct = await self._connect_in_cluster(url.hostname.decode(), url.port or _HTTP_PORT)
+            direct = await self._connect_to_server(url.hostname.decode(), url.port or _HTTP_PORT)
         with direct or await self._connect_to_proxy() as connection:
             server = _HttpPeer(connection, h11.CLIENT)
             if is_tunnel and direct:
@@ -75,7 +75,8 @@ class _HttpPeer:
     def __init__(self, connection: socket.socket, role: type[h11.CLIENT | h11.SERVER]) -> None:
         self.socket = connection
         self.http = h11.Connection(role)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError):  # A Unix socket stands for the TLS connection to a proxy.
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     async def receive(self) -> h11.Event | None:
         """Returns the next event; None if HTTP has paused or ended on this connection."""
@@ -88,7 +89,7 @@ class _HttpPeer:
 
 
 def _for_server(request: h11.Request, host: bytes, *, is_direct: bool) -> h11.Request:
-    """Returns a request in HTTP/1.1. A server in the cluster gets only the URL's path, and not the proxy's login."""
+    """Returns a request in HTTP/1.1. A server gets only the URL's path, and not the proxy's login."""
     target = request.target
     headers = request.headers.raw_items()
     if b"host" not in dict(request.headers):

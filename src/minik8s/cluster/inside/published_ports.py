@@ -11,6 +11,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import NamedTuple
 lazy import asyncio
+lazy from concurrent.futures import ThreadPoolExecutor
 
 from minik8s.kit.linux import system_calls
 from minik8s.kit.net.backlog import BACKLOG
@@ -23,9 +24,10 @@ _LOOPBACK_IP = "127.0.0.1"
 # A server for `localhost` may listen at only one of these, as those of Node.js do.
 LOCALHOST_IPS = (_LOOPBACK_IP, "::1")
 _PORT_MAX = 65535
-_CONNECT_TIMEOUT_S = 30.0
+CONNECT_TIMEOUT_S = 30.0
 _LAST_CLIENTS_S = 5.0  # for those that are still being connected
 _CHECK_EVERY_S = 0.2
+_THREADS_MAX = 1024  # Each attempt to reach a silent host through a SOCKS proxy keeps one. Further ones wait.
 
 
 class ProgramPort(NamedTuple):
@@ -84,7 +86,7 @@ class RelayTarget(NamedTuple):
                 with suppress(OSError), ExitStack() as on_failure:
                     connection = on_failure.enter_context(self.create_socket(family))
                     connection.setblocking(False)
-                    async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+                    async with asyncio.timeout(CONNECT_TIMEOUT_S):
                         await loop.sock_connect(connection, address)
                     on_failure.pop_all()
                     return connection
@@ -131,6 +133,7 @@ def _drop_inherited_descriptors() -> None:
 async def _relay_while_running(
     ports: Mapping[socket.socket, RelayTarget], proxies: Mapping[socket.socket, ConnectionHandler], program: int
 ) -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_THREADS_MAX))
     async with ConnectionTasks() as tasks:
         port_acceptors = [ConnectionAcceptor(listener, target.relay, tasks) for listener, target in ports.items()]
         proxy_acceptors = [ConnectionAcceptor(listener, handler, tasks) for listener, handler in proxies.items()]

@@ -1,7 +1,7 @@
-"""Puts a relay between a program and the user's proxies. The program finds its free ports in its variables.
+"""Puts a relay in place of each of the user's proxies. The program finds it in its variables, as an HTTP proxy.
 
-A proxy on the machine's loopback needs that, as the program has another loopback. An HTTP proxy needs it, so that it
-gets no requests for the cluster (proxy_requests.py).
+The relay keeps requests for the cluster away from the proxy (proxy_requests.py). It also reaches a proxy on the
+machine's loopback, which is not that of the program.
 """
 
 import re
@@ -10,16 +10,20 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from typing import NamedTuple
+from urllib.parse import SplitResult
+lazy import asyncio
 
-from minik8s.cluster.inside.published_ports import LOCALHOST_IPS, RelayTarget, open_listener
+from minik8s.cluster.inside.published_ports import CONNECT_TIMEOUT_S, LOCALHOST_IPS, RelayTarget, open_listener
 from minik8s.kit.net.proxy_bypass import PROXY_VARIABLES
+lazy from minik8s.client.blocking.proxy_connection import ServerRoute
 lazy from minik8s.cluster.inside.proxy_requests import ProxyRequestRouter
-lazy from minik8s.kit.net.proxies import matches_no_proxy
+lazy from minik8s.kit.net.proxies import PORTS, matches_no_proxy
 lazy from minik8s.kit.process.listener import ConnectionHandler
 
 _LOOPBACK_IP = "127.0.0.1"
-_HTTP_PORT = 80
-_PROXY_URL = re.compile(r"(?P<start>((?P<scheme>\w+)://)?(.*@)?)(?P<host>[\w.-]+|\[.+\])(:(?P<port>\d+))?/?")
+_PROXY_URL = re.compile(
+    r"((?P<scheme>https?|socks\w*)://)?(?P<login>(.*@)?)(?P<host>[\w.-]+|\[.+\])(:(?P<port>\d+))?/?", re.IGNORECASE
+)
 
 
 class ClusterHosts(NamedTuple):
@@ -39,25 +43,39 @@ class ClusterHosts(NamedTuple):
 
 
 class RelayedProxy(NamedTuple):
-    """A variable with its new value, the listener at that URL, and the proxy to which it leads."""
+    """A variable with its new value, the listener at that URL, and the URL and address of the user's proxy."""
 
     variable: str
     url: str
     listener: socket.socket
+    users_url: SplitResult
     target: RelayTarget
-    is_http: bool
 
     def handler(self, cluster: ClusterHosts) -> ConnectionHandler:
         """Return the function that serves the listener's connections."""
-        if not self.is_http:
-            return self.target.relay
-        return ProxyRequestRouter(connect_to_proxy=self.target.connect, connect_in_cluster=cluster.connect).serve
+
+        async def connect_to_server(host: str, port: int) -> socket.socket | None:
+            connection = await cluster.connect(host, port)
+            if connection is None and self.users_url.scheme.startswith("socks"):
+                return await self._connect(host, port)
+            return connection
+
+        return ProxyRequestRouter(connect_to_proxy=self._connect, connect_to_server=connect_to_server).serve
+
+    async def _connect(self, host: str = "", port: int = 0) -> socket.socket:
+        """Connect to an HTTP proxy, or through a SOCKS proxy to a server. Raises OSError."""
+        connection = await self.target.connect()
+        connection.settimeout(CONNECT_TIMEOUT_S)
+        route = ServerRoute(host, port, self.users_url)
+        connection = await asyncio.to_thread(route.greet_proxy, connection, is_tunnel=False)
+        connection.setblocking(False)
+        return connection
 
 
 def listen_for_proxies(
     environment: Mapping[str, str], on_machine: Callable[[socket.AddressFamily], socket.socket]
 ) -> list[RelayedProxy]:
-    """Open a listener in this process's network for each variable that names such a proxy. Raises OSError.
+    """Open a listener in this process's network for each variable that names a proxy. Raises OSError.
 
     `on_machine` creates the sockets that reach the machine's loopback.
     """
@@ -66,15 +84,15 @@ def listen_for_proxies(
         url = _PROXY_URL.fullmatch(environment.get(variable, ""))
         if not url:
             continue
+        scheme = (url["scheme"] or "http").lower()
         host = url["host"].lower().strip("[]")
+        port = int(url["port"] or PORTS.get(scheme, PORTS["socks5"]))
         ips = _loopback_ips(host)
-        is_http = (url["scheme"] or "http").lower() == "http"
-        if is_http or (ips and url["port"]):
-            port = int(url["port"] or _HTTP_PORT)
-            target = RelayTarget(ips, port, on_machine) if ips else RelayTarget((host,), port)
-            listener = open_listener(_LOOPBACK_IP, 0)
-            relayed_url = f"{url['start']}{_LOOPBACK_IP}:{listener.getsockname()[1]}"
-            proxies.append(RelayedProxy(variable, relayed_url, listener, target, is_http))
+        target = RelayTarget(ips, port, on_machine) if ips else RelayTarget((host,), port)
+        users_url = SplitResult(scheme, url["login"] + url["host"], "", "", "")
+        listener = open_listener(_LOOPBACK_IP, 0)
+        relayed_url = f"http://{url['login']}{_LOOPBACK_IP}:{listener.getsockname()[1]}"
+        proxies.append(RelayedProxy(variable, relayed_url, listener, users_url, target))
     return proxies
 
 
