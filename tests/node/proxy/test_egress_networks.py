@@ -429,11 +429,17 @@ def test_silent_destination_is_tried_again_for_as_long_as_the_client_waits(machi
 def test_attempts_to_reach_a_silent_destination_delay_no_other_connection(machine: int, directory: Path) -> None:
     async def connect_through_holder() -> int:
         attempts = asyncio.Semaphore(0)
+        oldest_has_ended = asyncio.Event()
 
         async def connect(destination: tuple[str, int]) -> RelayConnection:
             attempts.release()
             if destination[0] == SILENT:
-                await asyncio.Event().wait()
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    if destination[1] == 1:
+                        oldest_has_ended.set()
+            await oldest_has_ended.wait()  # Otherwise attempts would use up the relay's files.
             raise OSError(errno.EHOSTUNREACH, "No route to host")
 
         async with ConnectionTasks() as tasks, asyncio.timeout(60):

@@ -113,6 +113,22 @@ def test_many_single_queries_do_not_end_an_idle_stream(run):
     run(scenario)
 
 
+def test_recent_query_outlasts_old_streams(run):
+    async def scenario():
+        async with echo(b"a") as a:
+            with Served(a, flows_max=4) as service:
+                streams = [service.client() for _ in range(3)]
+                for stream in streams * 2:
+                    service.clock.at_s += 1
+                    await exchange(stream)
+                query = service.client()
+                await exchange(query)
+                await exchange(service.client())
+                assert service.flows.find(service.forwarder, query.getsockname())
+
+    run(scenario)
+
+
 def test_with_session_affinity_all_ports_of_a_client_lead_to_one_endpoint(run):
     async def scenario():
         async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
