@@ -170,3 +170,14 @@ def test_late_warning_of_an_autoscaler_counts_unless_its_status_shows_that_step_
     answer = ask([scaler, *workload("Deployment", pod(state=RUNNING)), warning(scaler, reason)])
     assert answer.is_healthy == is_healthy
     assert (reason in answer.cause) != is_healthy
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_healthy"), [("FailedGetResourceMetric", True), ("FailedGetExternalMetric", False)]
+)
+def test_autoscaler_at_zero_needs_no_metrics_of_pods(reason: str, is_healthy: bool) -> None:
+    spec = "spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: example.com/v1, kind: Shop, name: web}}"
+    scaler = document("autoscaling/v2/HorizontalPodAutoscaler", "web", spec)
+    condition = {"status": "True", "lastTransitionTime": "2030-01-01T00:00:00Z"}
+    scaler["status"] = {"conditions": [condition | {"type": name} for name in ("ScaledToZero", "ScalingActive")]}
+    assert ask([scaler, warning(scaler, reason)]).is_healthy == is_healthy

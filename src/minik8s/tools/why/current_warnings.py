@@ -7,7 +7,7 @@ event, no change of a condition, and no write.
 import re
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document, last_seen, name_of, namespace_of, status_of
+from minik8s.api.documents import Document, is_condition_true, last_seen, name_of, namespace_of, status_of
 from minik8s.api.nodes.runtime_version import has_pod_networks
 from minik8s.tools.why.answers.diagnosis import Diagnosis, Level, gravest, unknown_diagnosis
 from minik8s.tools.why.answers.start_times import whole_seconds
@@ -22,6 +22,7 @@ _UNSERVED_S = 330  # The proxy tries once a minute, so the limit on events delay
 _FIRST_UNPRIVILEGED_PORT = 1024
 _FRONTEND = re.compile(r"\S+:(?P<port>[0-9]{1,5})/(?P<protocol>\w+): (?P<why>.*)")  # 10.0.0.7:80/TCP: in use
 _FAILED_METRIC = re.compile(r"FailedGet\w+Metric|FailedComputeMetricsReplicas")
+_FAILED_METRIC_OF_PODS = re.compile(r"FailedGet(Resource|ContainerResource|Pods)Metric")
 _RETRIED = "The proxy takes a free port within seconds, but its warning counts for about five more minutes."
 _TAKEN_PORT = f"Stop the program that has this port. A pod must listen on $POD_IP, not on all addresses. {_RETRIED}"
 
@@ -112,6 +113,8 @@ def _has_succeeded_since(reason: str, document: Document) -> bool:
         return False
     if reason == "FailedGetScale":
         return condition_or_empty(document, "AbleToScale").get("status") == "True"
+    if is_condition_true(document, "ScaledToZero") and _FAILED_METRIC_OF_PODS.fullmatch(reason):
+        return True  # There is no pod to measure, and the other metrics decide.
     metrics = status.get("currentMetrics") or ()  # One that has failed has only its type.
     has_all_metrics = bool(metrics) and all(metric.keys() - {"type"} for metric in metrics)
     return has_all_metrics and _FAILED_METRIC.fullmatch(reason) is not None

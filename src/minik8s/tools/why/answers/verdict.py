@@ -77,7 +77,7 @@ def _explain_failure(findings: Sequence[Diagnosis], observed: ObservedRequest) -
 
 def _may_explain(finding: Diagnosis, observed: ObservedRequest) -> bool:
     affects = finding.affects
-    if finding.has_passed or affects.effect is EffectOnRequests.NONE:
+    if (finding.has_passed and not _predicts_failure(finding)) or affects.effect is EffectOnRequests.NONE:
         return False
     return not (affects.backend and observed.backend) or affects.backend == observed.backend
 

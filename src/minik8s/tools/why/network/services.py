@@ -54,6 +54,7 @@ from minik8s.tools.why.programs.connections import target_port, with_ports
 from minik8s.tools.why.programs.engine_limits import if_enforced
 from minik8s.tools.why.programs.network_policies import POLICIES, diagnose_admitted_clients
 from minik8s.tools.why.references.images import runs_own_programs
+from minik8s.tools.why.workloads.autoscalers import autoscaler_at_zero
 from minik8s.tools.why.workloads.pods import diagnose_pod
 from minik8s.tools.why.workloads.workloads import diagnose_workload
 
@@ -81,7 +82,8 @@ def _find_service_problem(service: Document, objects: ClusterObjects) -> Diagnos
     if is_down and (revision := _diagnose_other_revision(service, objects)):
         return revision.with_effect(EffectOnRequests.FAILURE)
     if not selected:
-        finding = _diagnose_selector(service, objects).with_effect(EffectOnRequests.FAILURE)
+        finding = _diagnose_selector(service, objects)
+        finding = finding if finding.has_passed else finding.with_effect(EffectOnRequests.FAILURE)
         return finding if finding.origin else finding.with_named("selector")
     rows = tuple((name_of(pod), str(is_ready(pod))) for pod in selected[:_SHOWN_MAX])
     table = DetailsTable("Selected pods", ("POD", "READY"), rows)
@@ -336,7 +338,9 @@ def _diagnose_selector(service: Document, objects: ClusterObjects) -> Diagnosis:
     for workload in workloads:
         if has_labels(workload["spec"]["template"], selector):
             diagnosis = diagnose_workload(workload, objects)
-            if diagnosis.level is Level.NOTE and workload["kind"] != "DaemonSet":  # That one is for other nodes.
+            if diagnosis.level is Level.NOTE and autoscaler_at_zero(workload, objects):
+                diagnosis = diagnosis.with_effect(EffectOnRequests.FAILURE)  # It matters only to a client that fails.
+            elif diagnosis.level is Level.NOTE and workload["kind"] != "DaemonSet":  # That one is for other nodes.
                 diagnosis = diagnosis.with_level(Level.PROBLEM)
             return (unknown_diagnosis(diagnosis.cause) if diagnosis.is_healthy else diagnosis).with_subject(subject)
     why = f"{subject}: no pod has the labels {format_labels(selector)} of its selector"

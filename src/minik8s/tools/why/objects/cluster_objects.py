@@ -104,6 +104,8 @@ class ClusterObjects:
         answer = self._answers.get(key)
         if answer and answer.level is Level.UNKNOWN and answer.fix:
             return answer.as_hint()
+        if answer and answer.level is Level.NOTE and answer.affects.effect is EffectOnRequests.FAILURE:
+            return answer.with_level(Level.PROBLEM)  # What is intended for one object breaks another.
         if answer and (answer.is_problem or (answer.is_hint and answer.affects.effect is EffectOnRequests.FAILURE)):
             return answer
         return None

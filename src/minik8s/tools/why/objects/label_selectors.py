@@ -6,7 +6,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.api.documents import Document, is_active, labels_of, name_of, namespace_of
-from minik8s.api.syntax.selectors import format_labels
+from minik8s.api.syntax.selectors import format_labels, label_selector_matches
 from minik8s.tools.why.objects.cluster_objects import ClusterObjects, display_name, key_of, similar_name
 from minik8s.tools.why.objects.pod_template import template_of
 
@@ -47,6 +47,16 @@ def active_pods_behind(service: Document, objects: ClusterObjects) -> list[Docum
     """Returns the pods that a Service selects, without those that have ended or are being deleted."""
     selector = service["spec"].get("selector")
     return list(filter(is_active, objects.list_labelled(selector, "pods", namespace_of(service)))) if selector else []
+
+
+def selected_workload_at_zero(selector: Document | None, namespace: str, objects: ClusterObjects) -> Document | None:
+    """Returns a workload that is scaled to zero, and whose pods a label selector would match."""
+    for resource in ("deployments.apps", "statefulsets.apps"):
+        for workload in objects.list_objects(resource, namespace):
+            spec = workload["spec"]
+            if spec.get("replicas") == 0 and label_selector_matches(selector, labels_of(spec["template"])):
+                return workload
+    return None
 
 
 def find_nearly_selected_pods(selector: Labels, owner: Document, objects: ClusterObjects) -> NearlySelectedPods | None:

@@ -10,7 +10,7 @@ from minik8s.api.ingress_controller import PEER_LABELS, PEER_NAMESPACE
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
 from minik8s.tools.why.answers.diagnosis import Diagnosis, Level, healthy_diagnosis, hint_diagnosis
 from minik8s.tools.why.objects.cluster_objects import ClusterObjects, display_name, object_names
-from minik8s.tools.why.objects.label_selectors import find_nearly_selected_pods
+from minik8s.tools.why.objects.label_selectors import find_nearly_selected_pods, selected_workload_at_zero
 from minik8s.tools.why.references.images import runs_in_minik8s
 
 POLICIES = "networkpolicies.networking.k8s.io"
@@ -27,6 +27,9 @@ def diagnose_policy(policy: Document, objects: ClusterObjects) -> Diagnosis:
     selector = policy["spec"].get("podSelector") or {}
     pods = filter(is_active, objects.list_or_raise("pods", namespace_of(policy)))
     pod = next((pod for pod in pods if label_selector_matches(selector, labels_of(pod))), None)
+    if pod is None and (idle := selected_workload_at_zero(selector, namespace_of(policy), objects)):
+        why = f"{subject} selects no pod: {display_name(idle)} is scaled to 0"
+        return Diagnosis(why, advice="It applies as soon as there are pods.", level=Level.NOTE)
     if pod is None:
         why = f"{subject} has no effect: it selects no pod with {format_label_selector(selector)}"
         labels = selector.get("matchLabels")

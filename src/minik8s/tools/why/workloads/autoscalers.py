@@ -2,9 +2,10 @@
 
 import re
 
-from minik8s.api.documents import Document, is_condition_true, namespace_of, status_of
+from minik8s.api.documents import Document, controller_of, is_condition_true, name_of, namespace_of, status_of
 from minik8s.tools.why.answers.diagnosis import (
     Diagnosis,
+    Level,
     healthy_diagnosis,
     kubectl_command,
     replace_field_command,
@@ -47,19 +48,41 @@ def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagno
         why = f"{subject} does nothing: {active.get('message')}"
         return Diagnosis(why, advice="Keep one, with the metrics of all.")
     if active.get("status") == "False":
-        return _diagnose_metric(subject, active.get("message") or "", target, objects)
+        measured = target if target and target["spec"].get("replicas") != 0 else None
+        return _diagnose_metric(subject, active.get("message") or "", measured, objects)
+    is_limited = condition_or_empty(autoscaler, "ScalingLimited").get("reason") == "ScaleUpLimit"
+    if is_limited and not status_of(autoscaler).get("desiredReplicas"):
+        why = f"{subject} does not add pods: its behavior.scaleUp allows none to be added to 0{_usage_text(autoscaler)}"
+        advice = "A percentage of 0 is 0. Add a policy of the type Pods, with the selectPolicy Max."
+        return Diagnosis(why, advice=advice)
     if target and objects.is_asked_about(autoscaler) and (problem := objects.problem_of(target)):
         return problem.with_subject(f"{subject} wants {status_of(autoscaler).get('desiredReplicas')} pods")
     return _diagnose_limits(autoscaler, active, able)
 
 
+def diagnose_idle_workload(workload: Document, autoscaler: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns a note for a workload that its autoscaler has scaled to zero, unless load would not bring it back."""
+    why = f"{display_name(workload)} has no pods: {display_name(autoscaler)} has scaled it to 0"
+    own = diagnose_autoscaler(autoscaler, objects)
+    if not own.has_passed:
+        return own.with_origin(key_of(autoscaler)).with_symptom(why)
+    return Diagnosis(why, advice="To keep a pod without load, set its minReplicas to 1.", level=Level.NOTE)
+
+
 def autoscaler_at_zero(workload: Document, objects: ClusterObjects) -> Document | None:
-    """Returns the autoscaler that has scaled a workload to zero, and can scale it up again."""
+    """Returns the autoscaler that has scaled a workload or its owner to zero, and has a metric that needs no pods."""
+    itself = {"apiVersion": workload["apiVersion"], "kind": workload["kind"], "name": name_of(workload)}
+    targets = [_identity_of(reference) for reference in (itself, controller_of(workload)) if reference]
     for autoscaler in objects.list_objects(RESOURCES["HorizontalPodAutoscaler"], namespace_of(workload)):
-        target = _scale_target(autoscaler, objects) if is_condition_true(autoscaler, "ScaledToZero") else None
-        if target and key_of(target) == key_of(workload) and not _lacks_pods_to_measure(autoscaler, target):
+        is_idle = is_condition_true(autoscaler, "ScaledToZero") and not _lacks_pods_to_measure(autoscaler, workload)
+        if is_idle and _identity_of(autoscaler["spec"]["scaleTargetRef"]) in targets:
             return autoscaler
     return None
+
+
+def _identity_of(reference: Document) -> tuple[str, str, str]:
+    """Returns the group, the kind and the name that a reference has."""
+    return (reference.get("apiVersion") or "").rpartition("/")[0], reference["kind"], reference["name"]
 
 
 def _lacks_pods_to_measure(autoscaler: Document, target: Document) -> bool:
@@ -70,12 +93,11 @@ def _lacks_pods_to_measure(autoscaler: Document, target: Document) -> bool:
 
 def _scale_target(autoscaler: Document, objects: ClusterObjects) -> Document | None:
     """Returns the workload of an autoscaler; None for a custom resource, which can have the name of a built-in kind."""
-    reference = autoscaler["spec"]["scaleTargetRef"]
-    resource = RESOURCES.get(reference["kind"], "")
-    group = (reference.get("apiVersion") or "").rpartition("/")[0]
+    group, kind, name = _identity_of(autoscaler["spec"]["scaleTargetRef"])
+    resource = RESOURCES.get(kind, "")
     if not resource or resource.partition(".")[2] != group:
         return None
-    return objects.get(resource, reference["name"], namespace_of(autoscaler))
+    return objects.get(resource, name, namespace_of(autoscaler))
 
 
 def _diagnose_limits(autoscaler: Document, active: Document, able: Document) -> Diagnosis:
@@ -88,10 +110,6 @@ def _diagnose_limits(autoscaler: Document, active: Document, able: Document) -> 
         why = f"{subject} does not add pods: it has reached its maxReplicas of {spec['maxReplicas']}{usage}"
         fix = replace_field_command("horizontalpodautoscaler", autoscaler, "/spec/maxReplicas", 2 * spec["maxReplicas"])
         return Diagnosis(why, fix, assumption="it may have twice as many pods")
-    if limited.get("reason") == "ScaleUpLimit" and not status_of(autoscaler).get("desiredReplicas"):
-        why = f"{subject} does not add pods: its behavior.scaleUp allows none to be added to 0{usage}"
-        advice = "A percentage of 0 is 0. Add a policy of the type Pods, with the selectPolicy Max."
-        return Diagnosis(why, advice=advice)
     if active.get("status") != "True":
         return unknown_diagnosis(f"{subject} has not been evaluated yet")
     state = f"{subject} works: {able.get('message') or active.get('message')}{usage}"

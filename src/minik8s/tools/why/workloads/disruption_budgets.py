@@ -4,6 +4,7 @@ from minik8s.api.documents import Document, is_active, is_ready, labels_of, name
 from minik8s.api.syntax.selectors import format_label_selector, label_selector_matches
 from minik8s.tools.why.answers.diagnosis import (
     Diagnosis,
+    Level,
     gravest,
     healthy_diagnosis,
     kubectl_command,
@@ -12,7 +13,7 @@ from minik8s.tools.why.answers.diagnosis import (
     unknown_diagnosis,
 )
 from minik8s.tools.why.objects.cluster_objects import ClusterObjects, condition_or_empty, display_name, is_spec_observed
-from minik8s.tools.why.objects.label_selectors import find_nearly_selected_pods
+from minik8s.tools.why.objects.label_selectors import find_nearly_selected_pods, selected_workload_at_zero
 from minik8s.tools.why.objects.pod_template import workloads_of
 from minik8s.tools.why.workloads.pods import diagnose_pod
 from minik8s.tools.why.workloads.workloads import diagnose_workload, matching_pods
@@ -63,6 +64,9 @@ def _diagnose_strict_budget(budget: Document, field: str, pod_count: int) -> Dia
 
 
 def _diagnose_selector(budget: Document, objects: ClusterObjects) -> Diagnosis:
+    if idle := selected_workload_at_zero(budget["spec"].get("selector"), namespace_of(budget), objects):
+        why = f"{display_name(budget)} has no pods to protect: {display_name(idle)} is scaled to 0"
+        return Diagnosis(why, advice="It applies as soon as there are pods.", level=Level.NOTE)
     selector = budget["spec"].get("selector") or {}
     why = f"{display_name(budget)} protects nothing: it selects no pods with {format_label_selector(selector)}"
     labels = selector.get("matchLabels")

@@ -52,7 +52,7 @@ from minik8s.tools.why.objects.pod_template import PodTemplate, template_of
 from minik8s.tools.why.objects.previous_revision import replicasets_of
 from minik8s.tools.why.references.missing_references import diagnose_first_broken, find_references
 from minik8s.tools.why.scheduling.node_remedies import REQUIRED, STATE_TAINTS, label_values_text, toleration_for
-from minik8s.tools.why.workloads.autoscalers import autoscaler_at_zero
+from minik8s.tools.why.workloads.autoscalers import autoscaler_at_zero, diagnose_idle_workload
 from minik8s.tools.why.workloads.cronjob_runs import (
     diagnose_deleted_jobs,
     diagnose_overtaken_jobs,
@@ -113,12 +113,11 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
         return outdated_diagnosis(subject)
     if not wanted and kind == "DaemonSet":
         return _diagnose_no_daemonset_nodes(workload, objects).with_subject(f"{subject} has no pods")
+    if not wanted and (autoscaler := autoscaler_at_zero(workload, objects)):
+        return diagnose_idle_workload(workload, autoscaler, objects)
     if not wanted and (owner := controller_of(workload)):
         advice = f"Ask for its {owner['kind']} {owner['name']}."
         return Diagnosis(f"{subject} is scaled to 0", advice=advice, level=Level.NOTE)
-    if not wanted and (autoscaler := autoscaler_at_zero(workload, objects)):
-        why = f"{subject} has no pods: {display_name(autoscaler)} has scaled it to 0"
-        return Diagnosis(why, advice="To keep a pod without load, set its minReplicas to 1.", level=Level.NOTE)
     if not wanted:
         fix = PodTemplate(workload).scale_command(1)
         return Diagnosis(f"{subject} has no pods: it is scaled to 0", fix, level=Level.NOTE).with_named("replicas")
