@@ -331,3 +331,4 @@ def test_raised_minimum_ends_a_zero_only_if_a_metric_can_be_read(metrics, spec, 
     cluster.change(HORIZONTALPODAUTOSCALERS, "web", status={"desiredReplicas": 0, "conditions": [zero]})
     cluster.reconcile()
     assert size_of(cluster) == expected
+    assert not any("All metrics below target" in event for event in cluster.events)

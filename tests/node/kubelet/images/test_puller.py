@@ -21,6 +21,7 @@ from minik8s.node.kubelet.spec.configmap_secret_refs import secret_reference
 from minik8s.wire.cri.api_pb2 import PodSandboxConfig
 from tests.helpers.waiting import until
 from tests.node.kubelet.factories import api_pod
+from tests.node.kubelet.recorded_events import Events
 
 IMAGE = "r.io/private:1"
 
@@ -52,16 +53,6 @@ class Runtime(CriClient):
             raise CriError("UNKNOWN", self.error)
         self.id = "sha256:1"
         return self.id
-
-
-class Events:
-    def __init__(self) -> None:
-        self.reasons: list[str] = []
-        self.messages: list[str] = []
-
-    def event(self, obj, type_, reason, message, *, field_path=""):
-        self.reasons.append(reason)
-        self.messages.append(message)
 
 
 def login(name: str) -> Secret:

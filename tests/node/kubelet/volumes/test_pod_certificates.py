@@ -24,6 +24,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.helpers.clocks import HandClock
 from tests.helpers.factories import node_document, pod_document
 from tests.helpers.pod_certificates import SIGNER, answer, issued
+from tests.node.kubelet.recorded_events import Events
 
 SOURCE = PodCertificateProjection(
     signerName=SIGNER, keyType="ECDSAP256", credentialBundlePath="both", keyPath="key", certificateChainPath="chain"
@@ -153,3 +154,17 @@ async def test_certificate_stays_while_its_renewal_cannot_be_requested() -> None
         await setting.admin.delete(SERVICEACCOUNTS, "till", namespace="default")
         setting.clock.at_s += 1900
         assert await setting.files() == first
+
+
+@scenario
+async def test_each_certificate_that_expires_is_reported_once() -> None:
+    async with pod_on_node() as setting:
+        setting.manager.events = events = Events()
+        request = await setting.ask()
+        setting.clock.at_s += 3 * 3600
+        for count in (1, 2):
+            await setting.reply(request, issued(request.spec.stubPKCS10Request))
+            await setting.files()
+            await setting.files()
+            assert events.reasons.count("CertificateExpired") == count
+            request = await setting.open_request()

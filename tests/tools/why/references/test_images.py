@@ -122,3 +122,10 @@ def test_image_of_a_volume_is_told_from_that_of_the_container(
     text = f"{answer.cause} {answer.advice} {answer.fix and command_of(answer)}"
     assert answer.is_problem and expected in text
     assert ("web:1" in text) == ("web:1" in message)
+
+
+def test_command_corrects_the_reference_of_the_volume_that_the_container_mounts() -> None:
+    volumes = "volumes: [{name: other, image: {reference: 'Model:1'}}, {name: v, image: {reference: 'Model:1'}}]"
+    state = {"state": {"waiting": {"reason": "InvalidImageName", "message": 'image "Model:1" is invalid'}}}
+    web = pod("web-new", "volumeMounts: [{name: v, mountPath: /v}]", volumes, state=state)
+    assert "/volumes/1/image/reference" in command_of(ask([*workload("Deployment", web), own_node()]))
