@@ -26,34 +26,33 @@ _INSTRUCTIONS = """# Save and close this file to send your changes, or empty it 
 """
 
 
-def edit_text(text: str, *, suffix: str) -> str:
-    """Opens the text in the editor, and returns the saved text. Raises CommandError if the editor fails."""
-    editor = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
-    with tempfile.TemporaryDirectory(prefix="kubectl-edit-") as directory:
-        path = Path(directory) / f"object{suffix}"
-        path.write_text(text)
-        try:
-            process = subprocess.run([*shlex.split(editor), str(path)])
-        except OSError as error:
-            raise CommandError(f"unable to launch the editor {go_quote(editor)}") from error
-        if process.returncode:
-            raise CommandError(f"there was a problem with the editor {go_quote(editor)}")
-        saved = as_utf8(path.read_bytes())
-    if line_number := first_non_utf8_line(saved):
-        raise CommandError(f"line {line_number} of the edited file is not in UTF-8")
-    return saved.decode().replace("\r\n", "\n")
-
-
 def edit_document_until_saved(before: dict[str, Any], save: Callable[[Any], bool], *, is_json: bool) -> bool:
     """Lets the user edit a document until `save` accepts it. Returns whether it was changed and saved.
 
     The editor opens again, with the error as a comment, while `save` raises ValueError or ServerStatusError.
+    If an error ends this, the file with the changes stays. Users give it to `kubectl replace --force`.
     """
     text = to_json(before) if is_json else dump_yaml(before)
+    descriptor, name = tempfile.mkstemp(prefix="kubectl-edit-", suffix=".json" if is_json else ".yaml")
+    os.close(descriptor)
+    path = Path(name)
+    try:
+        is_saved = _edit_until_saved(path, text, save)
+    except BaseException:
+        if path.exists() and _COMMENT_LINE.sub("", path.read_text(errors="replace")) not in (text, ""):
+            print(f"A copy of your changes has been stored to {go_quote(name)}", file=sys.stderr)
+        else:
+            path.unlink(missing_ok=True)
+        raise
+    path.unlink()
+    return is_saved
+
+
+def _edit_until_saved(path: Path, text: str, save: Callable[[Any], bool]) -> bool:
     problem = ""
     while True:
         problem_comment = "".join(f"# {line}\n" for line in problem.splitlines())
-        saved_text = edit_text(_INSTRUCTIONS + problem_comment + text, suffix=".json" if is_json else ".yaml")
+        saved_text = _edit_text(path, _INSTRUCTIONS + problem_comment + text)
         edited_text = _COMMENT_LINE.sub("", saved_text)
         if not edited_text.strip():
             print("Edit cancelled, saved file was empty.", file=sys.stderr)
@@ -71,3 +70,19 @@ def edit_document_until_saved(before: dict[str, Any], save: Callable[[Any], bool
             problem = f"the edited file is not YAML: {error}"
         except ServerStatusError as failure:
             problem = failure.printed_text()
+
+
+def _edit_text(path: Path, text: str) -> str:
+    """Opens the text in the editor, and returns the saved text. Raises CommandError if the editor fails."""
+    editor = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
+    path.write_text(text)
+    try:
+        process = subprocess.run([*shlex.split(editor), str(path)])
+    except OSError as error:
+        raise CommandError(f"unable to launch the editor {go_quote(editor)}") from error
+    if process.returncode:
+        raise CommandError(f"there was a problem with the editor {go_quote(editor)}")
+    saved = as_utf8(path.read_bytes())
+    if line_number := first_non_utf8_line(saved):
+        raise CommandError(f"line {line_number} of the edited file is not in UTF-8")
+    return saved.decode().replace("\r\n", "\n")
