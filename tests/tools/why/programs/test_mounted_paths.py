@@ -94,3 +94,13 @@ def test_script_without_its_interpreter_is_not_called_missing(command: str) -> N
     state = {"state": {"waiting": {"reason": "RunContainerError", "message": message}}}
     answer = ask([pod("web", command, state=state)])
     assert "no program" not in answer.cause and "its line ends" in answer.advice
+
+
+def test_config_map_that_is_mounted_over_a_file_of_the_image_gets_a_sub_path() -> None:
+    message = f"mount '/data/containers/{'c' * 64}/rootfs/etc/nginx/nginx.conf': Not a directory"
+    state = {"state": {"waiting": {"reason": "RunContainerError", "message": message}}}
+    mount = "volumeMounts: [{name: v, mountPath: /etc/nginx/nginx.conf}]"
+    web = pod("web", mount, "volumes: [{name: v, configMap: {name: conf}}]", state)
+    answer = ask([web, document("ConfigMap", "conf", "data: {nginx.conf: a}")])
+    assert "its volumeMount has no subPath" in answer.cause
+    assert '"subPath":"nginx.conf"' in command_of(answer)

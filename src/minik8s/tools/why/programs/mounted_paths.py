@@ -18,6 +18,7 @@ _PATH = re.compile(r"(?<![\w/:.~$-])/[\w.@+-][\w.@+/-]*")  # /etc/app/app.yaml, 
 _FILE = re.compile(r"(?<![\w/.-])(?:\./[\w./-]+|[\w-][\w./-]*\.[a-z]{2,10})(?![\w/(])")  # ./run, or conf/app.yaml
 _SOURCE = re.compile(r"^/\S*(bin/[\w.]+|\.sh): (?=.*: )|/[\w./-]+:( line | )?\d+\b|.*(host not found|on socket).*")
 """Where an error has happened, such as `/bin/sh: ` or `/app/main.py:17`, as opposed to the file that it is about."""
+_ROOTFS = re.compile(r"/[\w./-]*/[0-9a-f]{64}/rootfs(?=/)")  # A runtime names a container's files from outside.
 _GROUP_MAY_READ = "group or world access"  # PostgreSQL and libpq accept 0640 for a key that belongs to root.
 _BEYOND_GROUP_READ = stat.S_IWGRP | stat.S_IXGRP | stat.S_IRWXO
 _DATA_VOLUMES = ("persistentVolumeClaim", "configMap", "secret")
@@ -74,7 +75,7 @@ def diagnose_unused_volumes(container: ContainerContext) -> Diagnosis | None:
 
 def _paths_in(line: str, container: ContainerContext) -> list[str]:
     """Returns the absolute paths of a line, and what its file names can stand for."""
-    line = _SOURCE.sub("", line)
+    line = _SOURCE.sub("", _ROOTFS.sub("", line))
     paths = _PATH.findall(line)
     directory = container.spec.get("workingDir")
     paths += [posixpath.join(directory or "/", name) for name in _FILE.findall(line) if directory or not paths]
