@@ -4,7 +4,19 @@ import pytest
 
 from minik8s.api.documents import Document
 from minik8s.api.refused_containers import ONLY_ROOT, REFUSAL
-from tests.tools.why.cluster_states import CRASHED, ask, command_of, document, event, pod, secret, service, workload
+from tests.tools.why.cluster_states import (
+    CRASHED,
+    CREATING,
+    ask,
+    command_of,
+    document,
+    event,
+    owned,
+    pod,
+    secret,
+    service,
+    workload,
+)
 
 WITH_CLAIM = "volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]"
 GATEWAY_API = "gateway.networking.k8s.io/v1"
@@ -89,3 +101,18 @@ def test_mount_of_a_stateful_set_gets_the_name_of_its_claim_template() -> None:
     stateful_set, *_ = workload("StatefulSet", web, spec="volumeClaimTemplates: [{metadata: {name: data}}]")
     refusal = event(stateful_set, "FailedCreate", 'spec.containers[0].volumeMounts[0].name: Not found: "dat"')
     assert '/containers/0/volumeMounts/0/name","value":"data"' in command_of(ask([stateful_set, refusal]))
+
+
+def test_missing_node_is_removed_from_the_template_that_names_it() -> None:
+    deployment, *others = workload("Deployment", pod(on="worker", state=CREATING))
+    deployment["spec"]["template"]["spec"]["nodeName"] = "worker"
+    assert '{"op":"remove","path":"/spec/template/spec/nodeName"}' in command_of(ask([deployment, *others]))
+
+
+def test_no_sentence_follows_the_command_that_reads_the_log_of_a_failed_job() -> None:
+    fields = "spec: {template: {spec: {}}}, status: {conditions: [{type: Failed, status: 'True'}]}"
+    job = document("batch/v1/Job", "once", fields)
+    failed = pod(spec="restartPolicy: Never", state={"state": {"terminated": {"reason": "Error", "exitCode": 1}}})
+    failed["status"]["phase"] = "Failed"
+    advice = ask([job, owned(failed, job)]).advice
+    assert "does not run again" in advice and advice.endswith("kubectl -n shop logs web -c c")

@@ -212,8 +212,12 @@ def _diagnose_missing_node(pod: Document, objects: ClusterObjects) -> Diagnosis:
     name = pod["spec"]["nodeName"]
     near = nearest_object("nodes", name, "", objects)
     why = f"there is no node {name}{near.text}, and its nodeName bypasses the scheduler"
-    if near.name and (fix := template_of(pod, objects).change_command([FieldEdit(("nodeName",), near.name)], pod)):
+    template = template_of(pod, objects)
+    if near.name and (fix := template.change_command([FieldEdit(("nodeName",), near.name)], pod)):
         return Diagnosis(why, fix, assumption=f"you mean {near.name}")
+    is_in_template = template.kind != "Pod" and template.spec.get("nodeName") == name
+    if is_in_template and (fix := template.change_command([FieldEdit(("nodeName",), action=REMOVE)], pod)):
+        return Diagnosis(why, fix, assumption="its pods can run on any node")
     fix = object_command("delete", "pod", pod, "--force")
     return Diagnosis(why, fix, assumption="the node will not return, and the pod's template does not name it")
 

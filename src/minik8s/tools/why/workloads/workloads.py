@@ -267,7 +267,7 @@ def _diagnose_failed_job(job: Document, condition: Document, objects: ClusterObj
     if reason == "DeadlineExceeded":
         why += f" (its activeDeadlineSeconds are {spec.get('activeDeadlineSeconds')}, for all its pods together)"
     elif (problem := _diagnose_pods(job, job, 0, objects)) and problem.is_problem:
-        return replace(problem, advice=f"{problem.advice} {advice}".strip()).with_subject(why)
+        return replace(problem, advice=f"{advice} {problem.advice}".strip()).with_subject(why)
     if reason == "BackoffLimitExceeded" and spec["template"]["spec"].get("restartPolicy") == "OnFailure":
         why += ". With the restartPolicy OnFailure, its pods were deleted with their logs"
         advice += " With the restartPolicy Never, it keeps them."
