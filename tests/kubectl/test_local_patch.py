@@ -42,3 +42,22 @@ def test_bad_input_is_reported(file: Path, capsys: pytest.CaptureFixture[str], f
 def test_patch_may_have_the_escapes_of_json(file: Path, capsys: pytest.CaptureFixture[str]):
     assert run_locally(file, POD, r'patch -p {"metadata":{"annotations":{"a":"\/\ud83d\ude80"}}}') == 0
     assert json.loads(capsys.readouterr().out)["metadata"]["annotations"] == {"a": "/\U0001f680"}
+
+
+@pytest.mark.parametrize("patch", ["{metadata:{labels:{a:b}}}", " {metadata: {labels: {a: b}}}"])
+def test_patch_that_begins_with_a_brace_must_be_json(file: Path, capsys: pytest.CaptureFixture[str], patch: str):
+    file.write_text(json.dumps(POD))
+    assert main(["patch", "--kubeconfig=/absent", "--local", "-f", str(file), "--type=merge", "-p", patch]) == 1
+    assert "looking for beginning of object key string" in capsys.readouterr().err
+
+
+def test_amount_that_is_no_quantity_is_refused(file: Path, capsys: pytest.CaptureFixture[str]):
+    assert run_locally(file, POD, "set resources --limits=memory=1GB") == 1
+    assert capsys.readouterr().err.startswith("error: quantities must match")
+
+
+def test_patch_in_another_encoding_is_refused(file: Path, capsys: pytest.CaptureFixture[str]):
+    patch = file.with_name("patch.json")
+    patch.write_bytes('{"metadata": {"annotations": {"a": "ä"}}}'.encode("latin-1"))
+    assert run_locally(file, POD, f"patch --type=merge --patch-file={patch}") == 1
+    assert "UTF-8" in capsys.readouterr().err

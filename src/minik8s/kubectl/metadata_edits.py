@@ -51,7 +51,7 @@ def build_metadata_edit_command(usage: str, field: str, outcome_of: DescribeOutc
                 if not flags.overwrite:
                     _check_nothing_is_overwritten(before, new_values, conflict)
                 for key in removed_keys:
-                    if key not in before and not is_client_side(flags):
+                    if field == "labels" and key not in before and not is_client_side(flags):
                         print(f'{noun} "{key}" not found.')
 
                 after = {key: value for key, value in before.items() if key not in removed_keys} | new_values

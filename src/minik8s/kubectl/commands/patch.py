@@ -2,9 +2,11 @@
 
 from typing import Any
 
+from minik8s.api.encoding.json_text import decode_json
 from minik8s.api.encoding.yaml_text import load_json_or_yaml
 from minik8s.client.blocking.errors import CommandError, ErrorCollector
 from minik8s.client.blocking.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
+from minik8s.kit.data.text_encoding import first_non_utf8_line
 from minik8s.kubectl.command_context import CommandContext
 from minik8s.kubectl.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.local_patch import is_client_side, patched_document
@@ -45,6 +47,9 @@ def _read_patch(flags: FlagValues) -> Any:
         raise CommandError("must specify --patch or --patch-file containing the contents of the patch")
     text = flags.patch.encode() if flags.patch else read_text(flags.patch_file)
     try:
+        # As YAML, JSON whose quotes the shell has removed would be valid, and change nothing.
+        if text.lstrip().startswith(b"{") and not first_non_utf8_line(text):
+            return decode_json(text, is_untyped=True)[0]
         return load_json_or_yaml(text, is_first=True)
     except ValueError as error:
         raise CommandError(f"unable to parse {text.decode(errors='replace')!r}: {error}".replace("'", '"')) from error

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from minik8s.api.documents import Document, spec_of
 from minik8s.api.patches.merged_lists import sorted_like
+from minik8s.api.syntax.quantity import canonicalize_quantity
 from minik8s.client.blocking.errors import CommandError, ErrorCollector
 from minik8s.client.blocking.rest import MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl import podspecs
@@ -163,9 +164,9 @@ def _print_variable(variable: Document) -> None:
 def _set_resources(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     amounts = {}
     if flags.limits:
-        amounts["limits"] = parse_key_value_pairs(flags.limits.split(","), "limits")
+        amounts["limits"] = _parse_amounts(flags.limits, "limits")
     if flags.requests:
-        amounts["requests"] = parse_key_value_pairs(flags.requests.split(","), "requests")
+        amounts["requests"] = _parse_amounts(flags.requests, "requests")
     if not amounts:
         raise CommandError("you must specify an update to requests or limits (in the form of --requests/--limits)")
 
@@ -179,6 +180,14 @@ def _set_resources(kubectl: CommandContext, words: PositionalArguments, flags: F
         return podspecs.containers_patch(item, changes)
 
     _patch_each_object(kubectl, list(words), flags, "resource requirements updated", change)
+
+
+def _parse_amounts(text: str, flag: str) -> dict[str, str]:
+    pairs = parse_key_value_pairs(text.split(","), flag)
+    try:
+        return {name: canonicalize_quantity(amount) for name, amount in pairs.items()}
+    except ValueError as error:
+        raise CommandError(str(error)) from error
 
 
 def _has_target_and_value(words: PositionalArguments, flags: FlagValues) -> bool:
