@@ -97,7 +97,7 @@ def test_script_without_its_interpreter_is_not_called_missing(command: str) -> N
 
 
 def test_config_map_that_is_mounted_over_a_file_of_the_image_gets_a_sub_path() -> None:
-    message = f"mount '/data/containers/{'c' * 64}/rootfs/etc/nginx/nginx.conf': Not a directory"
+    message = f"mount /data/containers/{'c' * 64}/rootfs/etc/nginx/nginx.conf: Not a directory"
     state = {"state": {"waiting": {"reason": "RunContainerError", "message": message}}}
     mount = "volumeMounts: [{name: v, mountPath: /etc/nginx/nginx.conf}]"
     web = pod("web", mount, "volumes: [{name: v, configMap: {name: conf}}]", state)

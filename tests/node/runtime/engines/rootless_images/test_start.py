@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines.rootless_images.start import resolve_in_root
+from minik8s.node.runtime.engines.rootless_images.start import _mount, resolve_in_root
 
 
 @pytest.mark.parametrize(
@@ -24,3 +24,9 @@ def test_symlinks_in_an_image_resolve_inside_the_rootfs(tmp_path: Path, path: st
     (tmp_path / "opt/up").symlink_to("../../../..")
     (tmp_path / "loop").symlink_to("loop")
     assert resolve_in_root(tmp_path, path) == tmp_path / found
+
+
+def test_failed_mount_names_its_target_as_text(tmp_path: Path) -> None:
+    with pytest.raises(OSError, match="mount") as raised:
+        _mount("", tmp_path / "Übung")
+    assert raised.value.filename == f"mount {tmp_path}/Übung"

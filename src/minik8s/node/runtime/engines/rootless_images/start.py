@@ -664,15 +664,15 @@ def _join_namespace(file: Path) -> None:
 
 
 def _mount(source: Path | str, target: Path | str, kind: str = "", flags: int = 0, data: str = "") -> None:
-    _call_libc("mount", *map(os.fsencode, (source, target, kind)), ctypes.c_ulong(flags), os.fsencode(data))
+    texts = map(os.fsencode, (source, target, kind))
+    _call_libc("mount", *texts, ctypes.c_ulong(flags), os.fsencode(data), operation=f"mount {target}")
 
 
-def _call_libc(name: str, *arguments: object) -> int:
+def _call_libc(name: str, *arguments: object, operation: str = "") -> int:
     result: int = getattr(_LIBC, name)(*arguments)
     if result == -1:
         number = ctypes.get_errno()
-        operation = f"mount {arguments[1]}" if name == "mount" else name
-        raise OSError(number, os.strerror(number), operation)
+        raise OSError(number, os.strerror(number), operation or name)
     return result
 
 
