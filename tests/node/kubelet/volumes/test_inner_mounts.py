@@ -170,3 +170,29 @@ def test_link_to_a_directory_around_a_mount_is_not_reported_as_empty(files: Node
     mount = NodeMount(node_path=f"{tmp_path}/uploads/old", machine_path=f"{tmp_path}/uploads/old")
     files.isolation.paths = MachinePaths(mounts=[mount])
     assert mounts_of(files, {"hostPath": {"path": f"{tmp_path}/home"}})["/v/old"] == "uploads/old"
+
+
+@pytest.mark.parametrize("later_target", [None, "/no/shop/uploads/cache"])
+def test_volume_stays_in_its_mount_when_the_link_of_the_machine_changes(files: NodeFiles, later_target) -> None:
+    link = Path(link_on_machine(files, "uploads/old"))
+    assert mounts_of(files, host_path(files, str(link))) == {"/v": "uploads/old"}
+    link.unlink()
+    if later_target:
+        link.symlink_to(later_target)
+    assert mounts_of(files, host_path(files, str(link))) == {"/v": "uploads/old"}
+
+
+def test_link_within_a_mount_does_not_become_a_file_of_the_node(files: NodeFiles, tmp_path: Path) -> None:
+    mount = NodeMount(node_path=f"{tmp_path}/uploads", machine_path=f"{tmp_path}/uploads")
+    files.isolation.paths = MachinePaths(mounts=[mount])
+    (tmp_path / "home").symlink_to("uploads")
+    (tmp_path / "uploads/latest").symlink_to("old")
+    assert mounts_of(files, host_path(files, f"{tmp_path}/home/latest")) == {"/v": "uploads/old"}
+    assert mounts_of(files, host_path(files, f"{tmp_path}/home")) == {"/v": "uploads"}
+
+
+def test_volume_behind_a_link_is_on_the_machine_unless_another_node_has_files_there(files: NodeFiles) -> None:
+    path = Path(link_on_node(files, "uploads/old"))
+    assert files.is_on_machine(path)
+    (files.directory.with_name("host-paths-node-1") / "no/shop/uploads/old/rows").mkdir(parents=True)
+    assert not files.is_on_machine(path)

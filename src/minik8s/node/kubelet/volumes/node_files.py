@@ -109,12 +109,12 @@ class NodeFiles(msgspec.Struct, frozen=True):
             return path
         mount_points = self._mount_points(self.isolation)
         place = _ROOT / self.own_path(path).relative_to(self.directory)
-        around = next((directory for directory in (place, *place.parents) if directory in mount_points), None)
-        if around is None or not self.isolation.paths.mount_around(mount_points[around]):
+        in_mount = self._mounted_path(place, mount_points)
+        if in_mount is None:
             return path
         if any(_has_own_files(folder, place, mount_points) for folder in (self.directory, *self.other_directories())):
             return path
-        return mount_points[around] / place.relative_to(around)
+        return in_mount
 
     def mount_point(self, path: Path) -> Path:
         """Returns the path of a mount without the links that lead to it. Raises OSError."""
@@ -205,7 +205,11 @@ class NodeFiles(msgspec.Struct, frozen=True):
                 self._prepare_in_mount(isolation, use, machine_path, warn)
             return machine_path
         if (in_mount := self.follow_into_mount(path)) != path:
-            return self._locate_isolated(isolation, msgspec.structs.replace(use, path=str(in_mount)), warn)
+            machine_path = self._locate_isolated(isolation, msgspec.structs.replace(use, path=str(in_mount)), warn)
+            if owned_paths.exists(machine_path) or use.type.endswith("OrCreate"):
+                self._create_usual_directories(path)
+                self._make_links(self._follow_links(path)[1], leads_into_mount=True)
+            return machine_path
         if path.is_relative_to(_PODS) or path == _PODS.parent:
             raise ContainerConfigError(f'the node has no "{path}": the directory of its kubelet is {self.root}')
 
@@ -223,14 +227,25 @@ class NodeFiles(msgspec.Struct, frozen=True):
         paths = [*(mount.node_path for mount in isolation.paths.mounts), *isolation.paths.own]
         return {self.mount_point(path): path for path in map(normalized_path, paths)}
 
+    def _mounted_path(self, place: Path, mount_points: dict[Path, Path]) -> Path | None:
+        """Returns a path without links as the mount around it spells it; None if it is the node's own."""
+        around = next((directory for directory in (place, *place.parents) if directory in mount_points), None)
+        if around and self.isolation and self.isolation.paths.mount_around(mount_points[around]):
+            return mount_points[around] / place.relative_to(around)
+        return None
+
     def _hides_files(self, isolation: NodeIsolation, path: Path) -> bool:
         place = _ROOT / self.own_path(path).relative_to(self.directory)
         return _has_own_files(self.directory, place, self._mount_points(isolation))
 
-    def _make_links(self, machine_links: dict[Path, Path]) -> None:
-        """With its own copies, the node keeps a path if a link changes."""
+    def _make_links(self, machine_links: dict[Path, Path], *, leads_into_mount: bool = False) -> None:
+        """With its own copies, the node keeps a path if a link changes. It does not have a target in a mount."""
+        mount_points = self._mount_points(self.isolation) if self.isolation else {}
         for link, target in reversed(machine_links.items()):  # An inner one may create an outer one's target.
-            if owned_paths.exists(target) and not self._leaves_node(link):
+            if self._mounted_path(_ROOT / link.relative_to(self.directory), mount_points):
+                continue  # A copy would count as a file that the node has in the place of the mount.
+            if (leads_into_mount or owned_paths.exists(target)) and not self._leaves_node(link):
+                self.create_directory(_ROOT)
                 owned_paths.make_link(link, target)
 
     def _follow_links(self, path: Path) -> tuple[Path, dict[Path, Path]]:
@@ -240,7 +255,7 @@ class NodeFiles(msgspec.Struct, frozen=True):
             on_node /= name
             place = _ROOT / on_node.relative_to(self.directory)
             is_of_system = str(place) in _SYSTEM_LINKS
-            if place.is_symlink() and (is_of_system or not owned_paths.file_mode(on_node)):
+            if place.is_symlink() and (is_of_system or not (on_node.is_symlink() or owned_paths.exists(on_node))):
                 target = self.directory / place.resolve().relative_to(_ROOT)
                 if not is_of_system and target != on_node:
                     machine_links[on_node] = target
