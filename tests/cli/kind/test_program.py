@@ -317,3 +317,16 @@ def test_a_test_that_deletes_all_clusters_leaves_those_of_the_user(kind: Kind, m
     stopped_cluster()
     kind("delete clusters --all")
     assert kind("get clusters") == "dev\n"
+    kind("delete clusters dev")
+    assert not directory.exists()
+
+
+@pytest.mark.parametrize("variable", ["dev", "Not_valid"])
+def test_nodes_of_all_clusters_are_listed_whatever_the_default_name_is(
+    kind: Kind, monkeypatch: pytest.MonkeyPatch, variable: str
+) -> None:
+    directory = stopped_cluster("kind-dev", kind_name="dev")
+    expected = kind("get nodes --name dev")
+    monkeypatch.setenv("KIND_CLUSTER_NAME", variable)
+    monkeypatch.setenv(protected_clusters.VARIABLE, protected_clusters.variable_value([directory]))
+    assert kind("get nodes --all-clusters") == expected

@@ -59,7 +59,8 @@ def _refuse_internal(ctx: click.Context, param: click.Parameter, is_given: bool)
 
 def _require_name_in_test(ctx: click.Context, param: click.Parameter, name: str) -> str:
     """Keeps the commands of a test away from the user's own clusters. The variable may be the user's, too."""
-    if ctx.get_parameter_source("name") is not ParameterSource.COMMANDLINE and _is_hidden_from_test(name):
+    is_default = ctx.get_parameter_source("name") is not ParameterSource.COMMANDLINE
+    if is_default and not ctx.params.get("all_clusters") and _is_hidden_from_test(name):
         raise ClusterError(
             f"a test has started this command, but {name} is your own cluster, so nothing was done. "
             f"If you do mean that one, add --name {name}"
@@ -182,7 +183,7 @@ def _delete_clusters(names: tuple[str, ...], deletes_all: bool, kubeconfig_file:
 
 @_get.command("nodes")
 @_name_flag
-@click.option("-A", "--all-clusters", is_flag=True, help="List the nodes of all clusters.")
+@click.option("-A", "--all-clusters", is_flag=True, is_eager=True, help="List the nodes of all clusters.")
 def _get_nodes(name: str, all_clusters: bool) -> None:
     """List the names of a cluster's Nodes. They are not containers of Docker."""
     nodes = []
