@@ -245,13 +245,37 @@ def test_file_with_a_malformed_entry_is_refused(tmp_path, entry):
         read_file(tmp_path / "config")
 
 
-@pytest.mark.parametrize("text", ["kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n", "replicas: 3\n"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n",
+        "replicas: 3\n",
+        "apiVersion: v2\nname: shop\nversion: 1.0.0\n",
+        "replicas: 3\nusers: [{name: ann}]\n",
+    ],
+)
 def test_yaml_file_of_another_kind_gets_no_credentials(tmp_path: Path, added: dict, text: str) -> None:
     file = tmp_path / "mine.yaml"
     file.write_text(text)
     with pytest.raises(kubeconfig.KubeconfigError, match="is not a kubeconfig"):
         kubeconfig.add_entries(file, added)
+    kubeconfig.remove_entries(file, "minik8s-a")
     assert file.read_text() == text
+
+
+@pytest.mark.parametrize("text", ["preferences: {}\n", "mine: 1\ncontexts: [{name: a, context: {cluster: a}}]\n"])
+def test_kubeconfig_needs_no_kind(tmp_path: Path, added: dict, text: str) -> None:
+    file = tmp_path / "config"
+    file.write_text(text)
+    kubeconfig.add_entries(file, added)
+    assert read_file(file)["current-context"] == "minik8s-a"
+
+
+def test_removal_takes_a_current_context_that_has_no_entries(tmp_path: Path) -> None:
+    file = tmp_path / "config"
+    file.write_text(yaml.safe_dump(other("production") | {"current-context": "minik8s-a"}))
+    kubeconfig.remove_entries(file, "minik8s-a")
+    assert not read_file(file).get("current-context")
 
 
 @pytest.mark.parametrize("text", ["", "# mine\ncontexts: [{name: production}]\n"])

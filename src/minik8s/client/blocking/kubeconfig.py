@@ -271,7 +271,8 @@ def _is_of_another_kind(document: Document) -> bool:
     """Whether a document is something else, such as a manifest or a chart's values. A kubeconfig needs no `kind`."""
     if kind := document.get("kind"):
         return bool(kind != "Config")
-    return bool(document) and document.keys().isdisjoint(_FIELDS)
+    has_settings = any(name.removesuffix("s") in entry for name in _SECTIONS for entry in document.get(name) or [])
+    return not has_settings and not document.keys() <= set(_FIELDS)
 
 
 def _is_valid_section(document: Document, section: str) -> bool:
